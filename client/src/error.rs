@@ -1,6 +1,7 @@
 //! Errors of operations.
 
 use crate::SizeLimit;
+use isotherm_proto::internal::Violation;
 use isotherm_proto::internal::error::{Code, Reason};
 use isotherm_proto::{ConvertError, WireError};
 use isotherm_types::{NodeId, Timestamp};
@@ -137,6 +138,18 @@ impl ClientError {
     /// sets. The kind is then [`ErrorKind::Condition`].
     pub fn needs_upgrade(&self) -> bool {
         self.kind == ErrorKind::Condition && self.wire().is_some_and(WireError::needs_upgrade)
+    }
+
+    /// Whether the request was made for other declarations of tables than those in force, and has changed nothing. Not a stable API.
+    #[doc(hidden)]
+    pub fn is_outdated(&self) -> bool {
+        self.kind == ErrorKind::Condition && self.wire().is_some_and(WireError::is_outdated)
+    }
+
+    /// The rule of a table for which a write was refused. The kind is then [`ErrorKind::Invalid`]. Not a stable API.
+    #[doc(hidden)]
+    pub fn violation(&self) -> Option<&Violation> {
+        self.wire().filter(|_| self.kind == ErrorKind::Invalid)?.0.violation.as_deref()
     }
 
     /// If an aggregate or a live statement has failed for a value that it cannot use, or for a field that no row has: the timestamp at which it has read

@@ -35,6 +35,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".isotherm.internal.v1.RangeResponse.times")
         // Rare, and would enlarge every write.
         .boxed(".isotherm.internal.v1.WriteOp.kind.cas_expiring")
+        // Rare, and would enlarge every response.
+        .boxed(".isotherm.internal.v1.Error.violation")
         .compile_fds(descriptors)?;
     // Replaces the code of the public API: a codec can only be chosen for all services of a run.
     let public = protox::compile(["isotherm/v1/kv.proto"], ["proto"])?;

@@ -280,8 +280,12 @@ impl HeartbeatTask {
     async fn learn(&self, response: &HeartbeatResponse, catalog: &mut CatalogCopy) {
         let has_changed = catalog.learn(response);
         // Without a digest, the cluster has no catalog yet.
-        if response.catalog.is_some() || catalog.digest.is_empty() {
-            self.declarations.learn(&catalog.tables);
+        if (response.catalog.is_some() || catalog.digest.is_empty())
+            && !self.declarations.learn(&catalog.tables)
+        {
+            // An idle node would otherwise get no timestamp, which brings the tables.
+            let client = self.client.clone();
+            isotherm_task::spawn(async move { client.timestamp().await });
         }
         // Before the policy: what this node has begun to refuse stays refused after a recovery.
         if let Some(copy) = catalog.complete_copy(response) {

@@ -52,6 +52,7 @@ mod reports;
 mod request_meter;
 mod request_rates;
 mod run;
+mod sent_step;
 mod service;
 mod step_sender;
 mod wire_errors;

@@ -18,9 +18,11 @@ use crate::high_water::HighWaterRecord;
 use crate::metrics as names;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use isotherm_gateway::Declarations;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
 use isotherm_rangestore::{EarlyTimestamp, OracleError, TimestampSource};
+use isotherm_schema::Tables;
 use isotherm_storage::Identity;
 use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{NodeId, Timestamp, fault};
@@ -71,6 +73,7 @@ pub struct OracleStream {
     is_down: Arc<AtomicBool>,
     /// When the last outage began.
     down_since: Arc<Mutex<Instant>>,
+    declarations: Declarations,
 }
 
 impl OracleStream {
@@ -80,6 +83,7 @@ impl OracleStream {
         meta: Arc<MetaLink>,
         identity: Identity,
         high_water: HighWaterRecord,
+        declarations: Declarations,
         is_up: bool,
         stop: CancellationToken,
     ) -> Self {
@@ -98,11 +102,12 @@ impl OracleStream {
             notice: notice.clone(),
             is_down: is_down.clone(),
             down_since: down_since.clone(),
+            declarations: declarations.clone(),
         };
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         isotherm_task::spawn(isotherm_task::until("timestamps", stop, run));
-        Self { meta, waiting, notice, is_down, down_since }
+        Self { meta, waiting, notice, is_down, down_since, declarations }
     }
 
     fn request(
@@ -148,6 +153,10 @@ impl TimestampSource for OracleStream {
         })
     }
 
+    fn enforced_tables(&self) -> Option<Arc<Tables>> {
+        self.declarations.enforced()
+    }
+
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
         self.notice.pending()
     }
@@ -175,6 +184,7 @@ struct Task {
     notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     down_since: Arc<Mutex<Instant>>,
+    declarations: Declarations,
 }
 
 struct Stream {
@@ -263,6 +273,7 @@ impl Task {
             cluster_id: self.identity.cluster.get(),
             node_id: self.identity.node.get(),
             high_water: Some(self.high_water.get().into()),
+            wants_tables: true,
             ..TimestampsRequest::default()
         };
         if self.is_down.load(Ordering::Acquire) {
@@ -293,13 +304,14 @@ impl Task {
             tokio::select! {
                 biased;
                 response = responses.message() => match response {
-                    Ok(Some(response)) => {
+                    Ok(Some(mut response)) => {
                         // In this order: a recovery either learns of these timestamps, or they are not used.
                         let end = response.first.saturating_add(u64::from(response.count));
                         self.high_water.note_received(Timestamp(end));
                         if let Err(error) = newest.admit(generation) {
                             break error;
                         }
+                        self.declarations.learn_with_timestamps(response.tables.take(), Timestamp(end.saturating_sub(1)));
                         if self.follow_handover(&response).await {
                             return self.carry_over(in_flight);
                         }

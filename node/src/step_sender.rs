@@ -68,7 +68,7 @@ impl StepSender {
                 return (Err(StepError::Failed(error)), is_in_doubt);
             }
         }
-        let encoded = isotherm_codec::encode(step).into();
+        let encoded = crate::sent_step::encode(step);
         let (reply, has_doubt) =
             self.client.send_step(lowest, highest, encoded, holds_keys, timeout).await;
         is_in_doubt |= has_doubt;

@@ -119,6 +119,7 @@ meta_calls! {
     activity_history(pb::ActivityHistoryRequest) -> pb::ActivityHistoryResponse;
     can_stop(pb::CanStopRequest) -> pb::CanStopResponse;
     cancel_operation(pb::CancelOperationRequest) -> pb::CancelOperationResponse;
+    change_tables(pb::ChangeTablesRequest) -> pb::ChangeTablesResponse;
     change_user(pb::ChangeUserRequest) -> pb::ChangeUserResponse;
     diagnose(pb::DiagnoseRequest) -> pb::DiagnoseResponse;
     explain_range(pb::ExplainRangeRequest) -> pb::ExplainRangeResponse;

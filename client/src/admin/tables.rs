@@ -1,13 +1,37 @@
-//! Waits for the nodes to learn a change of the declared tables.
+//! Reads and changes the declared tables, and waits for the nodes to learn a change.
 
+use super::meta_calls::Effect;
 use super::{Admin, META_TIMEOUT, NodeState};
 use crate::ClientError;
 use isotherm_proto::TABLES_HEADER;
+use isotherm_proto::internal::ChangeTablesRequest;
 use isotherm_proto::v1::QueryRequest;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_types::NodeId;
+use std::collections::BTreeMap;
 
 impl Admin<'_> {
+    /// The settings that declare tables. Not a stable API.
+    #[doc(hidden)]
+    pub async fn declarations(&self) -> Result<BTreeMap<String, String>, ClientError> {
+        let settings = self.settings_without_users().await?.into_iter();
+        let tables = settings.filter(|setting| setting.name.starts_with("table."));
+        Ok(tables.map(|setting| (setting.name, setting.value)).collect())
+    }
+
+    /// Gives these tables these declarations in one step, and drops those with an empty one. Fails unless all declarations have the
+    /// digest `expected` ([`ClientError::is_outdated`]). The new ones govern every write above a timestamp that is requested
+    /// afterwards. Not a stable API.
+    #[doc(hidden)]
+    pub async fn change_tables(
+        &self,
+        expected: u64,
+        changes: Vec<(String, String)>,
+    ) -> Result<(), ClientError> {
+        let request = ChangeTablesRequest { expected, tables: changes.into_iter().collect() };
+        self.change_meta(Effect::Once).change_tables(request).await.map(drop)
+    }
+
     /// Returns the live nodes that do not confirm that their declared tables have this `digest`. Not a stable API.
     #[doc(hidden)]
     pub async fn nodes_without_tables(&self, digest: u64) -> Result<Vec<NodeId>, ClientError> {

@@ -1,6 +1,7 @@
 //! The pace of bulk writes: their requests are small while nodes have other clients.
 
 use super::action::Action;
+use isotherm_types::Mark;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,7 @@ const CONTENDED_FOR: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct BulkPace {
     reports: Mutex<Reports>,
+    pub(super) mark: Mark,
 }
 
 /// Only a response ends the contention, because the busiest nodes are the slowest to repeat their report.
@@ -25,6 +27,12 @@ struct Reports {
 }
 
 impl BulkPace {
+    /// The pace of a restore, whose rows need not fit their tables. Only for administrators; not a stable API.
+    #[doc(hidden)]
+    pub fn of_restore() -> Self {
+        Self { mark: Mark::Restored, ..Self::default() }
+    }
+
     /// Whether the nodes have other clients, or have not responded yet. Keep at most a few MiB in flight then: a node
     /// holds a request back only for a third of its time limit.
     pub fn is_contended(&self) -> bool {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::failed_guard::Reason;
 use isotherm_proto::internal::{self as pb, range_response};
-use isotherm_types::{Key, Timestamp, TransactionSize};
+use isotherm_types::{Key, Mark, Timestamp, TransactionSize};
 use std::fmt;
 
 /// Options of [`Client::transact_with`].
@@ -27,12 +27,22 @@ pub struct TransactOptions {
     /// Return as soon as the transaction is committed, with [`ActionResult::Forgotten`] for every action. Saves a round
     /// of replication if the keys are in several ranges.
     pub skip_results: bool,
+    /// How the leader checks the transaction against the declared tables. Not a stable API.
+    #[doc(hidden)]
+    pub mark: Mark,
 }
 
 impl TransactOptions {
     /// Sets [`Self::request`].
     pub fn with_request(self, request: impl Into<Option<RequestId>>) -> Self {
         Self { request: request.into(), ..self }
+    }
+
+    /// Says that the declarations with this `digest` have lowered the transaction. Under others it is refused
+    /// ([`ClientError::is_outdated`]). Only for nodes and administrators; not a stable API.
+    #[doc(hidden)]
+    pub fn lowered_by(self, digest: u64) -> Self {
+        Self { mark: Mark::Lowered(digest), ..self }
     }
 
     /// Sets [`Self::skip_results`].
@@ -169,10 +179,10 @@ impl Client {
     ) -> Result<TransactOutcome, ClientError> {
         let guarded = checked(actions)?;
         let actions = &guarded.actions;
-        let TransactOptions { request, skip_results } = options;
+        let TransactOptions { request, skip_results, mark } = options;
         let attempts = self.attempts();
         let request = self.check_request(request, &attempts).await?;
-        let named = Named::Transaction { request, skip_results };
+        let named = Named::Transaction { request, skip_results, mark };
         let read = |_, response| outcome(actions, skip_results, response);
         match self.send_group(actions, named, false, attempts).await?.read(actions.len(), read)? {
             Sent::Done(TransactOutcome::Committed { ts, mut results }) => {

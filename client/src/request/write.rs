@@ -27,10 +27,10 @@ use futures::future::BoxFuture;
 use isotherm_proto::Retry;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
-    NumberedBatch, Transact, WriteBatch, range_request, range_response,
+    self as pb, NumberedBatch, Transact, WriteBatch, range_request, range_response,
 };
 use isotherm_types::request::Write;
-use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp, WriteId};
+use isotherm_types::{Key, Mark, TRANSACTION_SEQ, Timestamp, WriteId};
 use std::sync::Arc;
 
 /// The outcome of a group of writes.
@@ -84,10 +84,18 @@ pub(super) enum Named<'a> {
         positions: &'a [usize],
     },
     /// A transaction, with an id from the caller or else the next sequence number. Only its first key must be in the range.
-    Transaction { request: Option<WriteId>, skip_results: bool },
+    Transaction { request: Option<WriteId>, skip_results: bool, mark: Mark },
 }
 
 impl Named<'_> {
+    fn mark(self) -> Mark {
+        match self {
+            Self::Transaction { mark, .. } => mark,
+            Self::Bulk(pace) => pace.mark,
+            Self::ByClient | Self::Together | Self::Write(_) | Self::Batch { .. } => Mark::Plain,
+        }
+    }
+
     fn request(self) -> Option<WriteId> {
         match self {
             Self::ByClient | Self::Together | Self::Bulk(_) => None,
@@ -345,13 +353,14 @@ impl RangeWrites<'_> {
             ops: self.current().map(|(_, write)| write.wire_op()).collect(),
             txn: 0,
             bulk: matches!(self.named, Named::Bulk(_)),
+            mark: pb::Mark::of(self.named.mark()),
         };
         match self.named {
             Named::Batch { positions, .. } => {
                 let numbers = positions.iter().map(|at| *at as u32).collect();
                 range_request::Body::NumberedWrite(NumberedBatch { batch: Some(batch), numbers })
             }
-            Named::Transaction { request, skip_results } => {
+            Named::Transaction { request, skip_results, .. } => {
                 let seq = if request.is_some() { TRANSACTION_SEQ } else { id.seq };
                 let batch = Some(WriteBatch { seq, ..batch });
                 range_request::Body::Transact(Transact { batch, skip_results })

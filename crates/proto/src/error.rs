@@ -16,6 +16,9 @@ pub struct WireError(pub Box<pb::Error>);
 /// them.
 const DETAILS_BYTES_MAX: usize = 3 << 10;
 
+/// Longest name in a [`pb::Violation`]. That of a column is cut if it is longer.
+pub(crate) const VIOLATED_NAME_BYTES_MAX: usize = 64;
+
 /// How a node begins its refusal of a request from a newer version.
 pub const UNSUPPORTED: &str = "this version does not support the";
 
@@ -43,6 +46,29 @@ impl WireError {
         Self(Box::new(pb::Error { code: code.into(), message, ..Default::default() }))
     }
 
+    /// The refusal of a request that was made for other declarations of tables than those in force.
+    pub fn outdated() -> Self {
+        let why = "the declared tables have changed meanwhile: nothing was written, try again";
+        let mut error = Self::new(Code::Condition, why);
+        error.0.set_reason(Reason::Outdated);
+        error
+    }
+
+    /// Whether it is [`Self::outdated`].
+    pub fn is_outdated(&self) -> bool {
+        self.0.reason() == Reason::Outdated
+    }
+
+    /// The refusal of a write that breaks a rule of its table.
+    pub fn of_violation(message: impl Into<String>, mut violation: pb::Violation) -> Self {
+        for name in [&mut violation.table, &mut violation.column, &mut violation.constraint] {
+            name.truncate(name.floor_char_boundary(VIOLATED_NAME_BYTES_MAX));
+        }
+        let mut error = Self::new(Code::Invalid, message);
+        error.0.violation = Some(Box::new(violation));
+        error
+    }
+
     /// Converts to the status that ends an RPC, with binary details. These are sent in headers, whose size
     /// clients limit: descriptors that do not fit are dropped.
     pub fn into_detailed_status(self) -> tonic::Status {
@@ -62,7 +88,7 @@ impl WireError {
     pub fn needs_upgrade(&self) -> bool {
         match self.0.reason() {
             Reason::NeedsUpgrade => true,
-            Reason::Other | Reason::Overloaded | Reason::UnusableRow => false,
+            Reason::Other | Reason::Overloaded | Reason::UnusableRow | Reason::Outdated => false,
             // Older nodes send only these words. Older commands look for them, so messages must keep them.
             Reason::Unspecified => {
                 self.code() == Code::Condition && self.0.message.contains("upgrade finalize")

@@ -92,6 +92,14 @@ impl MetaService for Service {
         respond(async { self.get_settings(request.into_inner()) }).await
     }
 
+    async fn change_tables(
+        &self,
+        request: Request<pb::ChangeTablesRequest>,
+    ) -> RpcResult<pb::ChangeTablesResponse> {
+        let sender = Principal::of(&request);
+        respond(self.change_tables(request.into_inner(), &sender)).await
+    }
+
     async fn change_user(
         &self,
         request: Request<pb::ChangeUserRequest>,

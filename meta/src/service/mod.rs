@@ -33,6 +33,7 @@ mod routes;
 #[cfg(test)]
 mod size_tests;
 mod status;
+mod tables;
 mod timestamps;
 mod upgrade;
 mod waits;

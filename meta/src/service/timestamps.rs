@@ -3,6 +3,7 @@
 use super::addresses::cluster_named;
 use super::error::invalid;
 use super::grpc::Service;
+use super::tables::SentTables;
 use crate::member::Meta;
 use crate::oracle::{COUNT_MAX, Oracle, OracleRefusal};
 use crate::parts::Parts;
@@ -15,6 +16,7 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_types::{HighWater, NodeId, Timestamp};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -35,10 +37,13 @@ impl Service {
         let Parts { meta, oracle, high_water_check, .. } = self.parts.clone();
         let stop = self.stop.clone();
         let mut is_compared = false;
+        let wants_tables = Arc::new(AtomicBool::new(false));
+        let add_tables = with_tables(meta.clone(), wants_tables.clone());
         let (early, mut early_responses) = mpsc::channel(IN_FLIGHT_MAX);
         let serve = move |request: Result<pb::TimestampsRequest, Status>| match request {
             Err(status) => futures::future::ready(Err(status)).boxed(),
             Ok(request) => {
+                wants_tables.store(request.wants_tables, Ordering::Relaxed);
                 let cluster = cluster_named(request.cluster_id);
                 let mut checked = meta.leading().and_then(|_| meta.check_cluster(cluster));
                 // Once per stream: the state of a running member does not go back.
@@ -58,7 +63,23 @@ impl Service {
             Poll::Ready(Some(response)) => Poll::Ready(Some(Ok(response))),
             Poll::Ready(None) | Poll::Pending => ordered.poll_next_unpin(cx),
         });
-        responses.take_until(stop.cancelled_owned()).boxed()
+        responses.map(add_tables).take_until(stop.cancelled_owned()).boxed()
+    }
+}
+
+/// Adds the declared tables to the responses of one stream, as they leave.
+fn with_tables(
+    meta: Arc<Meta>,
+    is_wanted: Arc<AtomicBool>,
+) -> impl FnMut(Result<pb::TimestampsResponse, Status>) -> Result<pb::TimestampsResponse, Status> {
+    let mut sent = SentTables::default();
+    move |response| {
+        let mut response = response?;
+        // A member that refuses may lag behind.
+        if response.error.is_none() && is_wanted.load(Ordering::Relaxed) {
+            response.tables = sent.update(&meta.state());
+        }
+        Ok(response)
     }
 }
 
@@ -87,6 +108,7 @@ fn begin(
         first: first.get(),
         count,
         is_early,
+        tables: None,
     };
     let response = match accepts_lease.then(|| oracle.issue_by_lease(count)).flatten() {
         Some(first) => futures::future::ready(Ok(Ok(first))).left_future(),

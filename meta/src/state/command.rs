@@ -135,6 +135,7 @@ impl Command {
             {
                 ClusterVersion::DECLARED_TABLES
             }
+            Self::Catalog(CatalogCommand::SetTables { .. }) => ClusterVersion::CHECKED_WRITES,
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,
             Self::Found { .. }

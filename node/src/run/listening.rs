@@ -51,6 +51,7 @@ impl Listening {
             meta.clone(),
             identity,
             high_water.clone(),
+            services.declarations.clone(),
             is_registered,
             servers.clone(),
         );

@@ -7,7 +7,7 @@ use isotherm_client::values::ValueOp;
 use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{self as pb, failed_guard, op_result, write_op};
 use isotherm_rangestate::ops::{self, Expected, Op};
-use isotherm_rangestate::txn::{GuardFailure, GuardReason, TxnStep};
+use isotherm_rangestate::txn::{GuardFailure, GuardReason};
 use isotherm_rangestore::{
     OpResult, Page, PageRead, PointRead, RangeError, WriteOutcome, WriteRequest,
 };
@@ -48,7 +48,7 @@ pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, Range
         return Err(invalid(format!("a batch has {n} operations: 1 to {max} are allowed")));
     }
     let id = batch.write_id();
-    let mut request = WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()) };
+    let mut request = WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()), mark: batch.write_mark() };
     for op in checked_writes(batch.ops) {
         request.ops.push(op?.into());
     }
@@ -86,10 +86,10 @@ pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeErr
     if n > max {
         return Err(invalid(format!("a transaction has {n} operations: none may have over {max}")));
     }
-    let id = batch.write_id();
+    let (id, mark) = (batch.write_id(), batch.write_mark());
     let ops = checked_writes(batch.ops).collect::<Result<Vec<_>, _>>()?;
     transaction_size(&ops).check(ops.iter().all(Op::is_allowed_in_bulk)).map_err(invalid)?;
-    Ok(Transaction { request: id, ops, wants_results: !request.skip_results })
+    Ok(Transaction { request: id, ops, wants_results: !request.skip_results, mark })
 }
 
 fn transaction_size(ops: &[Op]) -> TransactionSize {
@@ -97,7 +97,7 @@ fn transaction_size(ops: &[Op]) -> TransactionSize {
 }
 
 pub(super) fn step_request(encoded: &[u8]) -> Result<WriteRequest, RangeError> {
-    let step: TxnStep = isotherm_codec::decode(encoded).map_err(|e| invalid(e.to_string()))?;
+    let step = crate::sent_step::decode(encoded).map_err(|e| invalid(e.to_string()))?;
     if !step.is_within_limits() {
         return Err(invalid("a step exceeds the limits of a transaction"));
     }

@@ -8,7 +8,7 @@ use crate::step_sender::StepSender;
 use isotherm_gateway::BUSY_PAUSE;
 use isotherm_memory::{ByteBudget, MemoryPlan, Pool};
 use isotherm_net::{AuditKind, Role};
-use isotherm_proto::internal::{RangeRequest, range_request, range_response};
+use isotherm_proto::internal::{RangeRequest, WriteBatch, range_request, range_response};
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestore::{
     HeldRequests, Op, OpResult, RangeError, Store, Unfinished, WriteOutcome, WriteRequest,
@@ -142,6 +142,21 @@ pub(super) fn is_node(sender: &Principal) -> bool {
     sender.peer().is_none_or(|peer| peer.role == Role::Node)
 }
 
+fn is_admin(sender: &Principal) -> bool {
+    sender.peer().is_none_or(|peer| peer.role != Role::Client && peer.grants.is_none())
+}
+
+/// Whether a write of `request` says that it needs less than the usual check against the declared tables.
+fn is_marked(request: &RangeRequest) -> bool {
+    let has_mark = |batch: &WriteBatch| batch.mark.is_some();
+    match &request.body {
+        Some(range_request::Body::Write(batch)) => has_mark(batch),
+        Some(range_request::Body::NumberedWrite(numbered)) => numbered.batch.iter().any(has_mark),
+        Some(range_request::Body::Transact(transact)) => transact.batch.iter().any(has_mark),
+        _ => false,
+    }
+}
+
 /// Refuses what only nodes may send. A step can name any commit timestamp, a reservation holds up the writes of others, and a
 /// forwarded script names the rights of its sender.
 pub(super) fn check_sender(request: &RangeRequest, sender: &Principal) -> Result<(), RangeError> {
@@ -150,6 +165,9 @@ pub(super) fn check_sender(request: &RangeRequest, sender: &Principal) -> Result
         Some(range_request::Body::Step(_)) => "only nodes may send the steps of a transaction",
         Some(range_request::Body::Reserve(_)) => "only nodes may reserve a key",
         Some(range_request::Body::Scripts(_)) => "only nodes may forward scripts",
+        _ if !is_admin(sender) && is_marked(request) => {
+            "only nodes and administrators may restore rows, or write those of a counter"
+        }
         _ => return Ok(()),
     };
     metrics::counter!(names::REQUESTS_REFUSED, "reason" => "rights").increment(1);

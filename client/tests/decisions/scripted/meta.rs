@@ -178,6 +178,13 @@ impl MetaService for Meta {
         Err(Status::unimplemented("not scripted"))
     }
 
+    async fn change_tables(
+        &self,
+        _: Request<pb::ChangeTablesRequest>,
+    ) -> Result<Response<pb::ChangeTablesResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn change_user(
         &self,
         _: Request<pb::ChangeUserRequest>,

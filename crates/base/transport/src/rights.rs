@@ -79,6 +79,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("ReleaseSnapshot", Role::Client),
             ("GetHistory", Role::Client),
             ("GetSettings", Role::Admin),
+            ("ChangeTables", Role::Admin),
             ("ChangeUser", Role::Admin),
             ("SetSetting", Role::Admin),
             ("Status", Role::Admin),

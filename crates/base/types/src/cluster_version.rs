@@ -70,6 +70,8 @@ impl ClusterVersion {
     pub const LOCAL_TIMES: Self = Self::WRITE_DIGESTS;
     /// Ranges change the groups of counters, and take the large transactions of writes by table.
     pub const COUNTERS: Self = Self::WRITE_DIGESTS;
+    /// Leaders check writes against the declared tables, which nodes learn with their timestamps.
+    pub const CHECKED_WRITES: Self = Self::WRITE_DIGESTS;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(14);

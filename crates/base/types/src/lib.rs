@@ -21,6 +21,7 @@ mod key_range;
 pub mod labels;
 pub mod limits;
 pub mod load;
+mod mark;
 pub mod metrics;
 mod origin;
 mod range_map;
@@ -46,6 +47,7 @@ pub use history_protection::{BEFORE_RECOVERY, HistoryProtection, refusal_before_
 pub use http_port::{HTTP_PORT_OFFSET, default_http_address};
 pub use ids::{ClusterId, Incarnation, NodeId, RangeId, ReplicaId};
 pub use key_range::{Key, KeyRange, KeyRangeError};
+pub use mark::Mark;
 pub use origin::Origin;
 pub use range_map::{RangeMap, RangeMapError};
 pub use redis_settings::{RedisSettings, ScriptAccess};

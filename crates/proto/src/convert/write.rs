@@ -3,7 +3,7 @@
 use super::ConvertError;
 use crate::{internal, v1};
 use isotherm_types::request::Write;
-use isotherm_types::{Expiry, Timestamp};
+use isotherm_types::{Expiry, Mark, Timestamp};
 
 impl From<&Write> for internal::WriteOp {
     fn from(write: &Write) -> Self {
@@ -21,6 +21,31 @@ impl From<&Write> for internal::WriteOp {
             Write::RemoveVersion { ts, .. } => Kind::RemoveVersion(ts.get()),
         };
         Self { key: write.key().clone(), kind: Some(kind) }
+    }
+}
+
+impl internal::Mark {
+    /// `mark` in a message. A plain write has none, and so keeps the form that older nodes know.
+    pub fn of(mark: Mark) -> Option<Self> {
+        use internal::mark::Kind;
+        let kind = match mark {
+            Mark::Plain | Mark::Repeated => return None,
+            Mark::Lowered(digest) => Kind::LoweredBy(digest),
+            Mark::Restored => Kind::Restored(internal::Unit {}),
+        };
+        Some(Self { kind: Some(kind) })
+    }
+}
+
+impl internal::WriteBatch {
+    /// How its writes are checked against the declared tables.
+    pub fn write_mark(&self) -> Mark {
+        use internal::mark::Kind;
+        match self.mark.and_then(|mark| mark.kind) {
+            None => Mark::Plain,
+            Some(Kind::LoweredBy(digest)) => Mark::Lowered(digest),
+            Some(Kind::Restored(_)) => Mark::Restored,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::bound::Bound::{Bytes, Cut, Items, Within};
 use super::bound::{FieldLimit, MessageLimit};
+use crate::error::VIOLATED_NAME_BYTES_MAX;
 use isotherm_types::limits::{
     ADDRESS_BYTES_MAX, BATCH_OPS_MAX, BOUND_BYTES_MAX, ERROR_DESCRIPTORS_MAX, KEY_BYTES_MAX,
     LISTED_BYTES_MAX, NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
@@ -89,6 +90,10 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "crates/proto/src/convert.rs",
     ),
     ("isotherm.internal.v1.Error.message", Bytes(TEXT_BYTES_MAX), "crates/proto/src/error.rs"),
+    ("isotherm.internal.v1.Violation.sqlstate", Bytes(WORD), "a code"),
+    ("isotherm.internal.v1.Violation.table", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
+    ("isotherm.internal.v1.Violation.column", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
+    ("isotherm.internal.v1.Violation.constraint", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
     (
         "isotherm.internal.v1.Error.descriptors",
         Items(ERROR_DESCRIPTORS_MAX),

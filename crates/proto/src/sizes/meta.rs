@@ -9,7 +9,7 @@ use isotherm_types::limits::{
     LABELS_MAX, LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX,
     NAMED_ZONES_MAX, NODES_MAX, OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX,
     REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX,
-    SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TEXT_BYTES_MAX,
+    SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TABLES_MAX, TABLE_BYTES_MAX, TEXT_BYTES_MAX,
     WAITING_RANGES_MAX,
 };
 
@@ -17,6 +17,8 @@ use isotherm_types::limits::{
 const HELP_BYTES_MAX: usize = 512;
 /// Framing and weights of the keys in a sample (`meta/src/registry/loads.rs`).
 const SAMPLE_FRAMING: usize = SAMPLE_KEYS_MAX * 16;
+/// All declarations, with their names and their framing.
+const TABLES: usize = TABLES_MAX * (TABLE_BYTES_MAX + 96);
 /// A problem or blocker: one sentence with the address of a process.
 const SENTENCE: usize = ADDRESS_BYTES_MAX + 256;
 /// The descriptor of a range from the bootstrap: its keys are short (`meta/src/bootstrap.rs`), and it has
@@ -344,6 +346,8 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "meta/src/settings.rs",
     ),
     ("isotherm.internal.v1.Setting.help", Bytes(HELP_BYTES_MAX), "meta/src/settings.rs"),
+    ("isotherm.internal.v1.ChangeTablesRequest.tables", Within(TABLES), "meta/src/service/tables.rs"),
+    ("isotherm.internal.v1.DeclaredTables.settings", Within(TABLES), "meta/src/state/catalog/change.rs"),
     (
         "isotherm.internal.v1.SetSettingRequest.name",
         Bytes(SETTING_BYTES_MAX),

@@ -44,7 +44,7 @@ fn bodies() -> Vec<Body> {
     let numbered = |(n, write): (u32, Write)| WriteOp { number: Some(n), write: write.into() };
     let mut requests = vec![
         WriteRequest::new(id, writes()),
-        WriteRequest { id, ops: (0..).zip(writes()).map(numbered).collect() },
+        WriteRequest::new(id, (0..).zip(writes()).map(numbered)),
     ];
     let steps = "prepare 1 add a 1 min=0 ttl=5 , check b = 1 | commit 1 get a , expire a with b | abort 1 failed=0 \
                  | resolve 1 at=5 a want 0 | forget 1 | sweep a | remove 3 a b | cas a 1 2 until=9 | HDEL a f , SET a 1 ttl=5";
@@ -88,7 +88,7 @@ fn nested_operations_and_results_are_refused_without_an_overflow_of_the_stack() 
     let (ts, apply_version) = (Timestamp(1), ClusterVersion::FIRST);
     let session = SessionId::default();
     let id = WriteId { session, seq: 1, lowest_outstanding_seq: 0, issued_at: ts };
-    let body = Body::Writes(WriteEntry { writes: vec![WriteRequest { id, ops: vec![write] }] });
+    let body = Body::Writes(WriteEntry { writes: vec![WriteRequest::new(id, [write])] });
     let envelope =
         Envelope { apply_version, range_version: 1, ts, closed_ts: ts, flags: 0, body }.encode();
     assert_eq!(envelope[envelope.len() - 5..], [6, 7, 1, 1, b'k'], "number 7 and a delete of `k`");

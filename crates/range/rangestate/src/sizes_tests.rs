@@ -15,10 +15,8 @@ const MAX: u64 = u64::MAX;
 
 fn request(ops: Vec<WriteOp>) -> WriteRequest {
     let session = SessionId { issuer: MAX, number: MAX };
-    WriteRequest {
-        id: WriteId { session, seq: MAX, lowest_outstanding_seq: MAX, issued_at: Timestamp(MAX) },
-        ops,
-    }
+    let id = WriteId { session, seq: MAX, lowest_outstanding_seq: MAX, issued_at: Timestamp(MAX) };
+    WriteRequest::new(id, ops)
 }
 
 fn envelope(body: Body) -> Envelope {

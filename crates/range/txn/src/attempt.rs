@@ -10,7 +10,7 @@ use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{
     Attempt, AttemptId, GuardFailure, Position, StepReply, TxnOp, TxnOutcome, TxnStep,
 };
-use isotherm_types::{Fault, Key, KeyRange, Timestamp};
+use isotherm_types::{Fault, Key, KeyRange, Mark, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -45,6 +45,8 @@ pub enum Setback {
     Split,
     /// The primary range aborted it: it was too slow, or a guarded row expired.
     Aborted,
+    /// The declared tables have changed since it was checked.
+    Declarations,
 }
 
 /// How an attempt ended.
@@ -124,8 +126,15 @@ impl<R: Ranges> Attempting<'_, R> {
         };
         let (own, others) = divide(&self.transaction.ops, &primary);
         if others.is_empty() {
-            return AttemptEnd::of(self.commit(&primary, own, None).await);
+            return AttemptEnd::of(self.commit(&primary, own, None, self.transaction.mark).await);
         }
+        let mark = match self.steps.shared.ranges.check(&self.transaction.ops, self.transaction.mark) {
+            Ok(mark) => mark,
+            Err(_) => match Box::pin(self.check_again()).await {
+                Ok(mark) => mark,
+                Err(end) => return end,
+            },
+        };
         let shared = &self.steps.shared;
         let phases = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
             true => [Vec::new(), others],
@@ -138,9 +147,12 @@ impl<R: Ranges> Attempting<'_, R> {
                 Err(verdict) => return self.settle(verdict).await,
             }
         }
-        let reply = self.commit(&primary, own, before).await;
+        let reply = self.commit(&primary, own, before, mark).await;
         let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
-        let verdict = AttemptEnd::of(reply);
+        let verdict = match AttemptEnd::of(reply) {
+            AttemptEnd::Error(error) if error.is_outdated() => AttemptEnd::Again(Setback::Declarations),
+            verdict => verdict,
+        };
         if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutPrimary) {
             self.is_in_doubt = false;
             return verdict;
@@ -150,6 +162,24 @@ impl<R: Ranges> Attempting<'_, R> {
         }
         // Every copy of the Commit was refused and no other is sent, so the intents can go without the primary range.
         self.settle(verdict).await
+    }
+
+    /// Checks a transaction that the declarations of this node have refused, by the newest ones. A refusal stands only if
+    /// the primary range has no outcome of the request.
+    async fn check_again(&self) -> Result<Mark, AttemptEnd> {
+        let shared = &self.steps.shared;
+        shared.fresh_time(self.deadlines.commit).await.map_err(AttemptEnd::Error)?;
+        let refusal = match shared.ranges.check(&self.transaction.ops, self.transaction.mark) {
+            Ok(mark) => return Ok(mark),
+            Err(refusal) => AttemptEnd::Error(refusal),
+        };
+        if shared.faults.is_on(Fault::RefuseRepeatedWrites) {
+            return Err(refusal);
+        }
+        Err(match self.abort(None, self.deadlines.response).await {
+            AttemptEnd::Again(_) => refusal,
+            outcome => outcome,
+        })
     }
 
     /// Prepares `ops`. Returns the earliest deadline of their guarded rows.
@@ -182,6 +212,7 @@ impl<R: Ranges> Attempting<'_, R> {
         primary: &KeyRange,
         ops: Vec<TxnOp>,
         before: Option<Timestamp>,
+        mark: Mark,
     ) -> Result<StepReply, StepError> {
         let step = TxnStep::Commit {
             attempt: self.attempt.clone(),
@@ -191,6 +222,7 @@ impl<R: Ranges> Attempting<'_, R> {
             others: keys_of(&self.prepared),
             before,
             wants_results: self.transaction.wants_results,
+            mark,
         };
         let sent = self.steps.send(step, self.deadlines.commit).await;
         // This node sends no Prepare to a range whose transactions all begin there.

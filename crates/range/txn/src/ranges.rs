@@ -2,8 +2,9 @@
 
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
+use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::{StepReply, TxnStep};
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Mark, Timestamp};
 use std::time::Duration;
 
 /// The ranges of a cluster. Errors reach the caller of a transaction, so they must not redirect it.
@@ -24,6 +25,12 @@ pub trait Ranges: Send + Sync + 'static {
 
     /// A new timestamp of the oracle. It need not be confirmed by a quorum.
     fn timestamp(&self) -> impl Future<Output = Result<Timestamp, WireError>> + Send;
+
+    /// Checks all operations of a transaction against the tables that were declared at the last [`Self::timestamp`], or later.
+    /// Returns the mark of its Commit, which is refused under other declarations.
+    fn check(&self, _ops: &[Op], mark: Mark) -> Result<Mark, WireError> {
+        Ok(mark)
+    }
 }
 
 /// What became of a step.

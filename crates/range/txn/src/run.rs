@@ -132,6 +132,11 @@ impl<R: Ranges> Run<R> {
                 "older transactions hold some of the keys, or fill their range: try again",
             ),
             Setback::Split => ("split", "a range of the transaction was split: try again"),
+            Setback::Declarations => {
+                // The next timestamp brings the new ones.
+                self.steps.shared.reset_clock();
+                ("declarations", "the declared tables have changed meanwhile: try again")
+            }
             Setback::Aborted => {
                 self.steps.shared.reset_clock();
                 ("aborted", "the transaction was too slow and was aborted: try again")

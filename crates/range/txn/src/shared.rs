@@ -76,6 +76,11 @@ impl<R: Ranges> Shared<R> {
         {
             return Ok(Timestamp::from_physical_ms(ts.physical_ms() + age.as_millis() as u64));
         }
+        self.fresh_time(until).await
+    }
+
+    /// The oracle's time now. The node has then learned the tables that are declared.
+    pub async fn fresh_time(&self, until: Instant) -> Result<Timestamp, WireError> {
         let ts = timeout_at(until, self.ranges.timestamp()).await;
         let ts = ts.map_err(|_| busy("the meta service gave no timestamp in time"))??;
         *self.clock.lock() = Some((ts, Instant::now()));

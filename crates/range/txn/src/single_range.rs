@@ -36,6 +36,7 @@ impl Transaction {
             others: Vec::new(),
             before: None,
             wants_results: self.wants_results,
+            mark: self.mark,
         }
     }
 

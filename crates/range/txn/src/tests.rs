@@ -113,7 +113,7 @@ fn transfer() -> Transaction {
     let (session, issued_at) = (SessionId::default(), Timestamp(1));
     let request = WriteId { session, seq: 1, lowest_outstanding_seq: 1, issued_at };
     let ops = vec![Op::from(Write::incr("a", 1)), Op::from(Write::incr("b", 2))];
-    Transaction { request, ops, wants_results: true }
+    Transaction { request, ops, wants_results: true, mark: Default::default() }
 }
 
 fn start_transfer() -> (JoinHandle<Result<Finished, WireError>>, Calls) {

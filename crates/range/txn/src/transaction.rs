@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{GuardFailure, Position, digest_of};
-use isotherm_types::{TRANSACTION_SEQ, WriteId};
+use isotherm_types::{Mark, TRANSACTION_SEQ, WriteId};
 
 /// A transaction whose limits were checked.
 #[derive(Debug, Clone)]
@@ -14,6 +14,8 @@ pub struct Transaction {
     pub ops: Vec<Op>,
     /// Without results the response follows the commit at once.
     pub wants_results: bool,
+    /// How it is checked against the declared tables.
+    pub mark: Mark,
 }
 
 impl Transaction {

@@ -1,7 +1,8 @@
 //! Why a request was refused or failed.
 
 use isotherm_client::{ClientError, ErrorKind};
-use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_pgtypes::{ErrorField, PgError, SqlState};
+use isotherm_proto::internal::Violation;
 
 /// Why a request was refused or failed. A front end converts it to the error of its protocol.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +43,11 @@ impl From<GatewayError> for PgError {
             GatewayError::NotRead(why) => return SqlState::QUERY_CANCELED.error(why),
             GatewayError::Failed(error) => error,
         };
+        if let Some(violation) = error.violation() {
+            return of_violation(violation, &error.message);
+        }
         let state = match error.kind {
+            ErrorKind::Condition if error.is_outdated() => SqlState::SERIALIZATION_FAILURE,
             ErrorKind::Condition => SqlState::QUERY_CANCELED,
             ErrorKind::TooLarge => SqlState::PROGRAM_LIMIT_EXCEEDED,
             ErrorKind::Busy | ErrorKind::DiskFull => SqlState::INSUFFICIENT_RESOURCES,
@@ -54,4 +59,27 @@ impl From<GatewayError> for PgError {
         };
         state.error(error.message)
     }
+}
+
+/// The codes with which a leader refuses a write.
+const VIOLATIONS: [SqlState; 9] = [
+    SqlState::NOT_NULL_VIOLATION,
+    SqlState::CHECK_VIOLATION,
+    SqlState::INVALID_TEXT_REPRESENTATION,
+    SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+    SqlState::STRING_DATA_RIGHT_TRUNCATION,
+    SqlState::INVALID_DATETIME_FORMAT,
+    SqlState::DIVISION_BY_ZERO,
+    SqlState::WRONG_OBJECT_TYPE,
+    SqlState::FEATURE_NOT_SUPPORTED,
+];
+
+fn of_violation(violation: &Violation, message: &str) -> PgError {
+    let Violation { sqlstate, table, column, constraint } = violation;
+    let state = VIOLATIONS.into_iter().find(|state| state.0 == sqlstate);
+    let error = state.unwrap_or(SqlState::DATA_EXCEPTION).error(message);
+    [(ErrorField::Table, table), (ErrorField::Column, column), (ErrorField::Constraint, constraint)]
+        .into_iter()
+        .filter(|(_, name)| !name.is_empty())
+        .fold(error, |error, (field, name)| error.with(field, name))
 }

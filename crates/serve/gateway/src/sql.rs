@@ -231,7 +231,10 @@ impl Gateway {
             Some(_) => (new_reader().await?, std::future::ready(true).boxed()),
             None => PlanReader::early(self.client.clone(), no_index, timeout).await?,
         };
-        let tables = self.declarations.get(tables).await?;
+        let tables = match (self.tables_at(reader.at()).await?, tables) {
+            (newest, None) => newest,
+            (_, digest) => self.declarations.get(digest).await?,
+        };
         let context = Context {
             parameters,
             at: reader.at(),

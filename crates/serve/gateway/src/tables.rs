@@ -34,7 +34,7 @@ impl Gateway {
         namespace: &[u8],
         sender: &Principal,
     ) -> Result<BTreeMap<String, Vec<Column>>, GatewayError> {
-        let tables = self.declarations.get(None).await?;
+        let tables = self.tables_to_describe().await?;
         let visible = tables.within(namespace).filter(|(_, table)| {
             may_read_any(sender, &KeyRange::prefix(&[namespace, &table.key().prefix()].concat()))
         });

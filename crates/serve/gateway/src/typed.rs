@@ -57,7 +57,7 @@ impl Gateway {
     ) -> Result<Description, GatewayError> {
         let SqlRequest { sql, namespace, postgres, .. } = request;
         Authorized::precheck(&Now, sender)?;
-        let tables = self.declarations.get(None).await?;
+        let tables = self.tables_to_describe().await?;
         let memory = self.tree_memory(&sql, 0).await?;
         let context = Context {
             namespace,

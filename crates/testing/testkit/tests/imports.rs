@@ -77,6 +77,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "query",
             "raft",
             "rangestate",
+            "pgtypes",
+            "schema",
             "storage",
             "totals",
             "pacer",

@@ -18,9 +18,15 @@ pub enum CatalogCommand {
     ChangeRight { user: String, grant: Option<StoredGrant>, is_given: bool },
     /// Removes a user with all of its tokens. No change if there is none.
     DropUser { user: String },
+    /// Sets several declared tables by the names of their settings, and removes those with an empty text. Refused unless the tables
+    /// have the [digest](Catalog::tables_digest) that is `expected`, for which the proposer has checked the change.
+    SetTables { expected: u128, tables: Vec<(String, String)> },
 }
 
 impl CatalogCommand {
+    /// Why [`Self::SetTables`] is refused if the tables have another digest.
+    pub const TABLES_CHANGED: &str = "a table was changed at the same time: try again";
+
     /// The command for a valid value of a setting.
     pub fn set(name: String, value: &str, expected: Option<String>) -> Self {
         Self::Set { entry: Entry::parse(&name, value), name, expected }
@@ -65,6 +71,16 @@ impl Catalog {
             CatalogCommand::DropUser { user } => {
                 let names = self.tokens_of(&user).into_iter().chain([User::setting(&user)]);
                 Ok(names.map(|name| (name, None)).collect())
+            }
+            CatalogCommand::SetTables { expected, tables } => {
+                if expected != self.tables_digest() {
+                    return Err(CatalogCommand::TABLES_CHANGED.to_owned());
+                }
+                let entry = |(name, text): (String, String)| {
+                    let entry = Entry::parse(&name, &text);
+                    (name, entry)
+                };
+                Ok(tables.into_iter().map(entry).collect())
             }
         }
     }

@@ -25,6 +25,7 @@ pub struct Catalog {
     bytes: usize,
     digest: u128,
     policy_digest: u128,
+    tables_digest: u128,
     /// The digest before each change, and the name that changed; the oldest first.
     changes: VecDeque<(u128, String)>,
 }
@@ -91,6 +92,11 @@ impl Catalog {
         self.policy_digest
     }
 
+    /// Like [`Self::digest`], for the declared tables.
+    pub fn tables_digest(&self) -> u128 {
+        self.tables_digest
+    }
+
     /// The names that have changed since the catalog had this earlier `digest`; `None` if that is not known.
     pub fn changed_since(&self, digest: u128) -> Option<BTreeSet<&str>> {
         let first = self.changes.iter().rposition(|(before, _)| *before == digest)?;
@@ -125,6 +131,9 @@ impl Catalog {
         self.digest ^= hash;
         if Policy::has_setting(name) {
             self.policy_digest ^= hash;
+        }
+        if Kind::of(name) == Some(Kind::Table) {
+            self.tables_digest ^= hash;
         }
     }
 }

@@ -248,6 +248,23 @@ faults! {
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.
     SlowSteps = SLOW_STEPS;
 
+    // Declared tables
+
+    /// A leader stores rows that do not fit their table.
+    SkipRowCheck = SKIP_ROW_CHECK;
+    /// A leader accepts plain writes of the keys that counters depend on.
+    PlainCountedWrites = PLAIN_COUNTED_WRITES;
+    /// A leader accepts a transaction that other declarations have lowered.
+    AcceptOutdatedWrites = ACCEPT_OUTDATED_WRITES;
+    /// A transaction over several ranges commits although the declarations have changed since its coordinator checked it.
+    CommitAcrossDeclarations = COMMIT_ACROSS_DECLARATIONS;
+    /// A node learns changes of the declarations only from its heartbeats.
+    TablesByHeartbeat = TABLES_BY_HEARTBEAT;
+    /// A write is refused by the declarations without a look for the result of an earlier attempt.
+    RefuseRepeatedWrites = REFUSE_REPEATED_WRITES;
+    /// An entry keeps its timestamp although the declarations have changed while it waited for that.
+    StampBeforeDeclarations = STAMP_BEFORE_DECLARATIONS;
+
     // Raft and its log
 
     /// The log is not synced.

@@ -6,7 +6,7 @@ use isotherm_types::limits::{
     BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, TABLE_WRITE_BYTES_MAX, TABLE_WRITE_OPS_MAX,
     TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
-use isotherm_types::{ClusterVersion, Key, Timestamp, WriteId};
+use isotherm_types::{ClusterVersion, Key, Mark, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -61,6 +61,9 @@ pub enum TxnStep {
         before: Option<Timestamp>,
         /// Whether the results of `ops` are returned and recorded.
         wants_results: bool,
+        /// Covers the prepared operations too. Only the leader that proposes the step needs it.
+        #[serde(skip)]
+        mark: Mark,
     },
     /// Aborts the attempt at its primary range, unless it is decided.
     Abort {
@@ -140,6 +143,11 @@ impl TxnStep {
             Self::Prepare { ops, .. } | Self::Commit { ops, .. } => ops,
             _ => &[],
         }
+    }
+
+    /// How it is checked against the declared tables.
+    pub fn mark(&self) -> Mark {
+        if let Self::Commit { mark, .. } = self { *mark } else { Mark::Plain }
     }
 
     /// The attempt of a step that takes keys here while it may have intents in other ranges.

@@ -37,7 +37,7 @@ fn decode_large(entry: &Bytes) -> Option<Envelope> {
         share(&mut op.write, entry, entry.len() - rest.len());
         ops.push(op);
     }
-    let request = WriteRequest { id, ops };
+    let request = WriteRequest::new(id, ops);
     if !rest.is_empty() || request.size_bytes() < SHARING_BYTES_MIN {
         return None;
     }

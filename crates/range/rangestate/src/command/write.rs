@@ -4,7 +4,7 @@ use super::write_op::WriteOp;
 use crate::ops::result::StepReply;
 use crate::ops::step::TxnStep;
 use crate::ops::{Op, OpResult};
-use isotherm_types::{ClusterVersion, Key, REQUEST_SEQ, SessionId, Timestamp, WriteId};
+use isotherm_types::{ClusterVersion, Key, Mark, REQUEST_SEQ, SessionId, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
 
 /// A client's batch on one range. It is part of one log entry and is applied atomically.
@@ -14,19 +14,23 @@ pub struct WriteRequest {
     pub id: WriteId,
     /// Applied in order; each operation sees the effects of earlier ones.
     pub ops: Vec<WriteOp>,
+    /// How the leader checks it against the declared tables, before it becomes a part of an entry.
+    #[serde(skip)]
+    pub mark: Mark,
 }
 
 impl WriteRequest {
     /// A request with these operations, in order.
     pub fn new(id: WriteId, ops: impl IntoIterator<Item: Into<WriteOp>>) -> Self {
-        Self { id, ops: ops.into_iter().map(Into::into).collect() }
+        Self { id, ops: ops.into_iter().map(Into::into).collect(), mark: Mark::Plain }
     }
 
     /// The request for a step. Its identity is a placeholder, because steps recognize their own repetitions.
     pub fn step(step: TxnStep) -> Self {
         let (session, issued_at) = (SessionId::default(), Timestamp::ZERO);
         let id = WriteId { session, seq: 0, lowest_outstanding_seq: 0, issued_at };
-        Self::new(id, [Op::Txn(Box::new(step))])
+        let mark = step.mark();
+        Self { mark, ..Self::new(id, [Op::Txn(Box::new(step))]) }
     }
 
     /// The step, if the request is one.

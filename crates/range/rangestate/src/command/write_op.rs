@@ -80,7 +80,7 @@ mod tests {
         let ts = Timestamp::ZERO;
         let session = SessionId::default();
         let id = WriteId { session, seq: 0, lowest_outstanding_seq: 0, issued_at: ts };
-        let writes = vec![WriteRequest { id, ops: vec![op.clone()] }];
+        let writes = vec![WriteRequest::new(id, [op.clone()])];
         let envelope = Envelope {
             apply_version: ClusterVersion(0),
             range_version: 0,

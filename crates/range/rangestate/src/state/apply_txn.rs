@@ -29,7 +29,7 @@ impl OpenEntry<'_> {
         let at = Position { ts: self.ts, index };
         let reply = match step {
             TxnStep::Prepare { attempt, ops } => self.prepare(&attempt, ops, at)?,
-            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results } => {
+            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results, .. } => {
                 self.commit(
                     Commit { attempt, request, digest, ops, others, before, wants_results },
                     at,

@@ -287,7 +287,7 @@ impl<'d> History<'d> {
         }
         let (session, seq) = (SessionId { issuer: 1, number: 1 }, self.times.len() as u64);
         let id = WriteId { session, seq, lowest_outstanding_seq: seq, issued_at: self.now() };
-        self.propose(range, Body::Writes(WriteEntry { writes: vec![WriteRequest { id, ops }] }));
+        self.propose(range, Body::Writes(WriteEntry { writes: vec![WriteRequest::new(id, ops)] }));
     }
 
     /// Proposes a split into two or three ranges. It is refused if the keys do not fit.

@@ -184,7 +184,7 @@ impl<'d> Model<'d> {
         let (number, seq) = if has_id { (1000 + n, REQUEST_SEQ) } else { (1, n) };
         let session = SessionId { issuer: 1, number };
         let id = WriteId { session, seq, lowest_outstanding_seq: 0, issued_at: self.now };
-        Ok(WriteRequest { id, ops })
+        Ok(WriteRequest::new(id, ops))
     }
 
     /// Evaluates `write` at `ts` on the map.

@@ -5,6 +5,7 @@ use super::oracle_lease::OracleLease;
 use crate::faults::Faults;
 use crate::metrics as names;
 use futures::future::BoxFuture;
+use isotherm_schema::Tables;
 use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,6 +28,12 @@ pub trait TimestampSource: Send + Sync + 'static {
     fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
         let ts = self.timestamp();
         Box::pin(async move { ts.await.map(EarlyTimestamp::confirmed) })
+    }
+
+    /// The tables by which writes are checked, if the cluster does that. They are at least as new as every timestamp that was
+    /// returned, and each change gives another `Arc`.
+    fn enforced_tables(&self) -> Option<Arc<Tables>> {
+        None
     }
 
     /// Makes the oracle record durably that rows have deadlines. `None`: it has done so.
@@ -143,6 +150,11 @@ impl OracleClient {
             Ok(response) => response.map_err(|error| RangeError::Unavailable(error.to_string())),
             Err(_) => Err(RangeError::Unavailable("the meta service did not answer".into())),
         }
+    }
+
+    /// See [`TimestampSource::enforced_tables`].
+    pub fn enforced_tables(&self) -> Option<Arc<Tables>> {
+        self.source.enforced_tables()
     }
 
     /// The newest timestamp that this store has received.

@@ -97,7 +97,7 @@ async fn forget_results(store: &Store, replica: Arc<Replica>) {
         let session = SessionId { issuer: 0, number: 0 };
         let id = WriteId { session, seq: issued_at.get(), lowest_outstanding_seq: 0, issued_at };
         let version = replica.descriptor().epoch.version;
-        let nothing = WriteRequest { id, ops: Vec::new() };
+        let nothing = WriteRequest { id, ops: Vec::new(), mark: Default::default() };
         store.write(replica.range, version, nothing, TIMEOUT).await?;
         Ok::<(), RangeError>(())
     };

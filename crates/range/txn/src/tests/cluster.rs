@@ -110,7 +110,7 @@ impl Cluster {
     }
 
     pub fn transaction(&mut self, ops: Vec<Op>) -> Transaction {
-        Transaction { request: self.write_id(), ops, wants_results: true }
+        Transaction { request: self.write_id(), ops, wants_results: true, mark: Default::default() }
     }
 
     pub fn range_of(&self, key: &[u8]) -> &ReplicaState {

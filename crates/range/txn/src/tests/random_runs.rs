@@ -133,7 +133,7 @@ impl RandomRun {
         for (number, key) in (0..).zip(keys).filter(|(_, key)| range.span.contains(key)) {
             ops.push(WriteOp { number: is_numbered.then_some(number), write: self.op(key, true) });
         }
-        let request = WriteRequest { id: self.cluster.write_id(), ops };
+        let request = WriteRequest { id: self.cluster.write_id(), ops, mark: Default::default() };
         self.stray.push((self.round, request.clone()));
         self.delay(request);
     }
