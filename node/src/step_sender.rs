@@ -6,9 +6,9 @@ use isotherm_client::Client;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestate::txn::{StepReply, TxnStep};
-use isotherm_rangestore::{OpResult, RangeError, Store, TimestampSource, WriteRequest};
+use isotherm_rangestore::{Op, OpResult, RangeError, Store, TimestampSource, WriteRequest};
 use isotherm_txn::{Ranges, Sent, StepError};
-use isotherm_types::{Key, KeyRange, RangeId, Timestamp, fault};
+use isotherm_types::{Key, KeyRange, Mark, RangeId, Timestamp, fault};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -98,6 +98,10 @@ impl Ranges for StepSender {
             self.store.note_prepare(*ts);
         }
         Sent { reply: reply.map(|(reply, _)| reply), is_in_doubt }
+    }
+
+    fn check(&self, ops: &[Op], mark: Mark) -> Result<Mark, WireError> {
+        self.store.check_transaction(ops, mark).map_err(wire_error)
     }
 
     async fn timestamp(&self) -> Result<Timestamp, WireError> {

@@ -19,6 +19,8 @@ pub fn wire_error(error: RangeError) -> WireError {
         RangeError::RangeNotFound(_) => Code::RangeNotFound,
         RangeError::Busy { .. } | RangeError::NoTimestamps | RangeError::Waiting(_) => Code::Busy,
         RangeError::DiskFull => Code::DiskFull,
+        RangeError::Violation(why, rule) => return WireError::of_violation(why, (**rule).clone()),
+        RangeError::Outdated => return WireError::outdated(),
         RangeError::Invalid(_) => Code::Invalid,
         RangeError::TooLarge(_) => Code::TooLarge,
         RangeError::Indeterminate | RangeError::ResultPending => Code::Indeterminate,

@@ -47,17 +47,6 @@ fn check_changes(
     if declared.len() > TABLES_MAX {
         return Err(invalid(format!("a cluster has at most {TABLES_MAX} tables: drop one first")));
     }
-    let after = Tables::of_settings(&declared);
-    // Older declarations may overlap, and can still be altered.
-    let is_new = |table: &&Table| before.iter().all(|old| old.key() != table.key());
-    for table in after.iter().filter(is_new) {
-        if let Some(other) = after.overlapping(table.key()).find(|other| other.name() != table.name()) {
-            let (name, other) = (table.name(), other.name());
-            return Err(invalid(format!(
-                "the keys of the table {name} could also be rows of the table {other}: choose another pattern"
-            )));
-        }
-    }
     Ok(())
 }
 
@@ -97,7 +86,9 @@ impl Service {
                 tracing::info!(names, "tables changed");
                 return Ok(pb::ChangeTablesResponse { error: None });
             }
-            Ok(Reply::Refused(why)) if why == CatalogCommand::TABLES_CHANGED => WireError::outdated(),
+            Ok(Reply::Refused(why)) if why == CatalogCommand::TABLES_CHANGED => {
+                WireError::outdated()
+            }
             Ok(other) => unexpected(other).into(),
             Err(error) => error.into(),
         };

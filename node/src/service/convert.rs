@@ -48,7 +48,8 @@ pub(super) fn write_request(batch: pb::WriteBatch) -> Result<WriteRequest, Range
         return Err(invalid(format!("a batch has {n} operations: 1 to {max} are allowed")));
     }
     let id = batch.write_id();
-    let mut request = WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()), mark: batch.write_mark() };
+    let mut request =
+        WriteRequest { id, ops: Vec::with_capacity(batch.ops.len()), mark: batch.write_mark() };
     for op in checked_writes(batch.ops) {
         request.ops.push(op?.into());
     }

@@ -34,7 +34,7 @@ fn batch() -> pb::WriteBatch {
             .collect(),
         txn: 0,
         bulk: false,
-mark: None,
+        mark: None,
     }
 }
 

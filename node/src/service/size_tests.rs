@@ -35,7 +35,7 @@ fn batch(ops: Vec<pb::WriteOp>) -> pb::WriteBatch {
         ops,
         txn: 0,
         bulk: false,
-mark: None,
+        mark: None,
     }
 }
 

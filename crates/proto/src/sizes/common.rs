@@ -91,9 +91,21 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.internal.v1.Error.message", Bytes(TEXT_BYTES_MAX), "crates/proto/src/error.rs"),
     ("isotherm.internal.v1.Violation.sqlstate", Bytes(WORD), "a code"),
-    ("isotherm.internal.v1.Violation.table", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
-    ("isotherm.internal.v1.Violation.column", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
-    ("isotherm.internal.v1.Violation.constraint", Bytes(VIOLATED_NAME_BYTES_MAX), "crates/proto/src/error.rs"),
+    (
+        "isotherm.internal.v1.Violation.table",
+        Bytes(VIOLATED_NAME_BYTES_MAX),
+        "crates/proto/src/error.rs",
+    ),
+    (
+        "isotherm.internal.v1.Violation.column",
+        Bytes(VIOLATED_NAME_BYTES_MAX),
+        "crates/proto/src/error.rs",
+    ),
+    (
+        "isotherm.internal.v1.Violation.constraint",
+        Bytes(VIOLATED_NAME_BYTES_MAX),
+        "crates/proto/src/error.rs",
+    ),
     (
         "isotherm.internal.v1.Error.descriptors",
         Items(ERROR_DESCRIPTORS_MAX),

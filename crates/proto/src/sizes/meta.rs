@@ -9,8 +9,8 @@ use isotherm_types::limits::{
     LABELS_MAX, LISTED_BYTES_MAX, LOAD_EVENTS_MAX, LOAD_SPANS_MAX, LOADS_BYTES_MAX, MEMBERS_MAX,
     NAMED_ZONES_MAX, NODES_MAX, OPERATIONS_LISTED_MAX, REMOVED_BYTES_MAX, REMOVED_MEMBERS_MAX,
     REPLICAS_MAX, REPORTS_BYTES_MAX, SAMPLE_BYTES_MAX, SAMPLE_KEYS_MAX, SETTING_BYTES_MAX,
-    SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TABLES_MAX, TABLE_BYTES_MAX, TEXT_BYTES_MAX,
-    WAITING_RANGES_MAX,
+    SETTINGS_MAX, SHOWN_KEY_BYTES_MAX, SHOWN_TEXT_BYTES_MAX, SPLIT_KEYS_MAX, TABLE_BYTES_MAX,
+    TABLES_MAX, TEXT_BYTES_MAX, WAITING_RANGES_MAX,
 };
 
 /// Length of the text that explains a setting.
@@ -346,8 +346,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "meta/src/settings.rs",
     ),
     ("isotherm.internal.v1.Setting.help", Bytes(HELP_BYTES_MAX), "meta/src/settings.rs"),
-    ("isotherm.internal.v1.ChangeTablesRequest.tables", Within(TABLES), "meta/src/service/tables.rs"),
-    ("isotherm.internal.v1.DeclaredTables.settings", Within(TABLES), "meta/src/state/catalog/change.rs"),
+    (
+        "isotherm.internal.v1.ChangeTablesRequest.tables",
+        Within(TABLES),
+        "meta/src/service/tables.rs",
+    ),
+    (
+        "isotherm.internal.v1.DeclaredTables.settings",
+        Within(TABLES),
+        "meta/src/state/catalog/change.rs",
+    ),
     (
         "isotherm.internal.v1.SetSettingRequest.name",
         Bytes(SETTING_BYTES_MAX),

@@ -128,13 +128,14 @@ impl<R: Ranges> Attempting<'_, R> {
         if others.is_empty() {
             return AttemptEnd::of(self.commit(&primary, own, None, self.transaction.mark).await);
         }
-        let mark = match self.steps.shared.ranges.check(&self.transaction.ops, self.transaction.mark) {
-            Ok(mark) => mark,
-            Err(_) => match Box::pin(self.check_again()).await {
+        let mark =
+            match self.steps.shared.ranges.check(&self.transaction.ops, self.transaction.mark) {
                 Ok(mark) => mark,
-                Err(end) => return end,
-            },
-        };
+                Err(_) => match Box::pin(self.check_again()).await {
+                    Ok(mark) => mark,
+                    Err(end) => return end,
+                },
+            };
         let shared = &self.steps.shared;
         let phases = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
             true => [Vec::new(), others],
@@ -150,7 +151,9 @@ impl<R: Ranges> Attempting<'_, R> {
         let reply = self.commit(&primary, own, before, mark).await;
         let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
         let verdict = match AttemptEnd::of(reply) {
-            AttemptEnd::Error(error) if error.is_outdated() => AttemptEnd::Again(Setback::Declarations),
+            AttemptEnd::Error(error) if error.is_outdated() => {
+                AttemptEnd::Again(Setback::Declarations)
+            }
             verdict => verdict,
         };
         if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutPrimary) {

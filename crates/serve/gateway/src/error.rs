@@ -62,13 +62,15 @@ impl From<GatewayError> for PgError {
 }
 
 /// The codes with which a leader refuses a write.
-const VIOLATIONS: [SqlState; 9] = [
+const VIOLATIONS: [SqlState; 11] = [
     SqlState::NOT_NULL_VIOLATION,
     SqlState::CHECK_VIOLATION,
     SqlState::INVALID_TEXT_REPRESENTATION,
     SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
     SqlState::STRING_DATA_RIGHT_TRUNCATION,
     SqlState::INVALID_DATETIME_FORMAT,
+    SqlState::DATETIME_FIELD_OVERFLOW,
+    SqlState::CHARACTER_NOT_IN_REPERTOIRE,
     SqlState::DIVISION_BY_ZERO,
     SqlState::WRONG_OBJECT_TYPE,
     SqlState::FEATURE_NOT_SUPPORTED,

@@ -382,7 +382,7 @@ async fn requests_for_another_cluster_are_refused() {
             ops: vec![WriteOp { key: "k".into(), kind }],
             txn: 0,
             bulk: false,
-mark: None,
+            mark: None,
         };
         let request = RangeRequest {
             id: 1,

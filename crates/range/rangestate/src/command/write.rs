@@ -42,6 +42,24 @@ impl WriteRequest {
         }
     }
 
+    /// The identity under which its result is recorded: for a Commit, that of its transaction.
+    pub fn identity(&self) -> &WriteId {
+        match self.as_step() {
+            Some(TxnStep::Commit { request, .. }) => request,
+            _ => &self.id,
+        }
+    }
+
+    /// See [`Self::identity`].
+    pub fn identity_mut(&mut self) -> &mut WriteId {
+        if let [WriteOp { write: Op::Txn(step), .. }] = &mut self.ops[..]
+            && let TxnStep::Commit { request, .. } = &mut **step
+        {
+            return request;
+        }
+        &mut self.id
+    }
+
     /// The keys that must be inside of the range. A key can occur several times.
     #[inline]
     pub fn keys(&self) -> impl Iterator<Item = &Key> {

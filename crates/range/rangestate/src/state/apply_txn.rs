@@ -29,12 +29,19 @@ impl OpenEntry<'_> {
         let at = Position { ts: self.ts, index };
         let reply = match step {
             TxnStep::Prepare { attempt, ops } => self.prepare(&attempt, ops, at)?,
-            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results, .. } => {
-                self.commit(
-                    Commit { attempt, request, digest, ops, others, before, wants_results },
-                    at,
-                )?
-            }
+            TxnStep::Commit {
+                attempt,
+                request,
+                digest,
+                ops,
+                others,
+                before,
+                wants_results,
+                ..
+            } => self.commit(
+                Commit { attempt, request, digest, ops, others, before, wants_results },
+                at,
+            )?,
             TxnStep::Abort { attempt, request, digest, failure } => {
                 let outcome = self.abort(&attempt, request.as_ref(), digest, failure);
                 outcome.map(|outcome| StepReply::Decided { outcome, results: Vec::new() })

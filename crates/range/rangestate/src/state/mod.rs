@@ -16,6 +16,7 @@
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
 //! | `digests.rs` | whether a write with a used request id is a retry |
+//! | `earlier.rs` | whether a request that a leader would refuse has taken effect before |
 //! | `entry.rs` | what the requests of one entry work on |
 //! | `apply_txn.rs`, `decisions.rs`, `intents.rs` | steps of transactions, their records and their intents |
 //! | `queued_writes.rs` | client writes that meet intents |
@@ -38,6 +39,7 @@ mod deadlines;
 mod deadlines_stored;
 mod decisions;
 mod digests;
+mod earlier;
 mod entry;
 mod entry_results;
 mod evaluate;
@@ -65,6 +67,7 @@ pub use bounds::{DEDUP_OP_BYTES, REPLACED_BYTES_MAX};
 pub use changes::ChangeConsumer;
 pub use deadlines::{DeadlineCapacity, Deadlines, DeadlinesStatus};
 pub use deadlines_stored::EarliestDeadline;
+pub use earlier::Earlier;
 pub use entry_results::{DedupRow, EntryResults};
 pub use large_results::LargeResults;
 pub use members::{descriptor_after, is_joint, uniform};

@@ -166,7 +166,16 @@ fn step(words: &[&str]) -> Option<TxnStep> {
         "prepare" => TxnStep::Prepare { attempt, ops: ops() },
         "commit" => {
             let (ops, others) = (ops(), keys(second));
-            TxnStep::Commit { attempt, request, digest, ops, others, before, wants_results: true, mark: Default::default() }
+            TxnStep::Commit {
+                attempt,
+                request,
+                digest,
+                ops,
+                others,
+                before,
+                wants_results: true,
+                mark: Default::default(),
+            }
         }
         "abort" => TxnStep::Abort { attempt, request: id.map(|_| request), digest, failure },
         "resolve" => {

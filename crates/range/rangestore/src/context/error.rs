@@ -1,6 +1,7 @@
 //! Errors of ranges and of the store.
 
 use crate::metrics as names;
+use isotherm_proto::internal::Violation;
 use isotherm_rangestate::command::TooLarge;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId, Timestamp};
 use std::time::Duration;
@@ -52,6 +53,12 @@ pub enum RangeError {
     /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// The write breaks a rule of a declared table.
+    #[error("{0}")]
+    Violation(String, Box<Violation>),
+    /// The transaction was lowered or checked by other declarations of tables than those in force.
+    #[error("the declared tables have changed")]
+    Outdated,
     /// The values that the write replaces, or its response, exceed a limit.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),

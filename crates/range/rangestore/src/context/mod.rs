@@ -6,6 +6,7 @@
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
 //! | `progress.rs` | requests that wait without holding up their group |
 //! | `oracle_client.rs`, `oracle_lease.rs` | timestamps of the meta service; when they need no quorum |
+//! | `enforcement.rs`, `row_rules.rs` | checks requests against the declared tables; what one operation may do to a row |
 //! | `rounds.rs` | lets the ranges propose together |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
@@ -29,6 +30,7 @@ mod clock;
 mod compactions;
 mod data_flushes;
 mod disk_budget;
+mod enforcement;
 mod erasure_watches;
 mod error;
 mod events;
@@ -56,6 +58,7 @@ pub use claims::{Claim, Claims};
 pub use clock::Clock;
 pub use data_flushes::DataFlushes;
 pub use disk_budget::{DiskBudget, Floor, Purpose, Reservation, Shortage, disk_margin};
+pub use enforcement::Enforcement;
 pub use erasure_watches::{ErasureWatch, ErasureWatches};
 pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};

@@ -1,6 +1,7 @@
 //! Timestamps of the meta service.
 
 use super::RangeError;
+use super::enforcement::Enforcement;
 use super::oracle_lease::OracleLease;
 use crate::faults::Faults;
 use crate::metrics as names;
@@ -152,9 +153,9 @@ impl OracleClient {
         }
     }
 
-    /// See [`TimestampSource::enforced_tables`].
-    pub fn enforced_tables(&self) -> Option<Arc<Tables>> {
-        self.source.enforced_tables()
+    /// The declarations of now. They are at least as new as every timestamp that this store has received.
+    pub fn enforcement(&self) -> Enforcement {
+        Enforcement::new(self.source.enforced_tables())
     }
 
     /// The newest timestamp that this store has received.

@@ -5,7 +5,7 @@ use crate::context::{RangeError, Wait};
 use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::TxnStep;
-use isotherm_types::{Fault, Key, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Fault, Key, Mark, RangeDescriptor, RangeId, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -51,6 +51,13 @@ impl Store {
             )));
         };
         confirmed.map(|_| timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// Checks all operations of a transaction over several ranges against the declared tables that this node knows. Returns the
+    /// mark with which its Commit is refused under other declarations.
+    pub fn check_transaction(&self, ops: &[Op], mark: Mark) -> Result<Mark, RangeError> {
+        let enforcement = self.ctx.oracle.enforcement();
+        enforcement.check_ops(ops, mark).map(|()| enforcement.mark())
     }
 
     /// The descriptor of `range`, if this node has a replica of it.

@@ -100,7 +100,7 @@ impl Node {
             ops: vec![WriteOp::from(&Write::put(key.clone(), value))],
             txn: 0,
             bulk: false,
-mark: None,
+            mark: None,
         };
         let response = self.send(range, range_request::Body::Write(batch)).await;
         matches!(response, Some(range_response::Body::Write(_)))

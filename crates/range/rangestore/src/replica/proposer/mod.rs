@@ -12,6 +12,7 @@
 //! | `confirmation.rs` | how a quorum of the meta service confirms the order of an entry |
 //! | `writes.rs` | client writes: one entry for many |
 //! | `parking.rs`, `queued.rs` | writes that a transaction blocks; results of those that are queued behind one |
+//! | `refusals.rs` | writes that the declared tables refuse |
 //! | `reservations.rs` | writes that are held for an optimistic transaction |
 //! | `waiting.rs` | moves on the reads and writes that wait for transactions |
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
@@ -31,6 +32,7 @@ mod parking;
 mod parking_tests;
 mod proposal;
 mod queued;
+mod refusals;
 mod reservations;
 mod round_trip;
 mod waiting;

@@ -6,9 +6,10 @@ use super::limits::weight;
 use super::parking::no_capacity;
 use super::proposal::{Response, Sent, WriteProposal, WriteResults};
 use super::queued;
+use super::refusals::reconsider;
 use super::window::EntrySize;
 use super::{Applied, Proposal, Proposer};
-use crate::context::{Progress, RangeError, Wait};
+use crate::context::{Enforcement, Progress, RangeError, Wait};
 use crate::replica::Replica;
 use crate::replica::intents::end_of_wait;
 use crate::stage_timer::{Stage, StageTimer};
@@ -16,7 +17,7 @@ use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
 };
 use isotherm_rangestate::txn::{Conflict, TxnStep};
-use isotherm_types::{ClusterVersion, Key, RangeDescriptor, Timestamp};
+use isotherm_types::{ClusterVersion, Fault, Key, RangeDescriptor, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -36,6 +37,8 @@ const ROUND_BYTES_MAX: usize = 64 << 10;
 struct Batch {
     /// Version of the range that all writes were checked against.
     version: u64,
+    /// The declared tables that they were checked against.
+    enforcement: Enforcement,
     writes: Vec<WriteRequest>,
     waiters: Vec<Waiter>,
     timers: Vec<Arc<StageTimer>>,
@@ -72,7 +75,7 @@ impl Proposer {
             true => Some(self.replica.ctx.rounds.join().await),
             false => None,
         };
-        let Batch { version, writes, waiters, timers, size } = self.gather(first);
+        let Batch { version, enforcement, writes, waiters, timers, size } = self.gather(first);
         if writes.is_empty() {
             return;
         }
@@ -91,6 +94,13 @@ impl Proposer {
             Ok(context) => context,
             Err(error) => return refuse_all(&error, waiters),
         };
+        if !enforcement.is_same(&replica.ctx.oracle.enforcement())
+            && !replica.ctx.faults.is_on(Fault::StampBeforeDeclarations)
+        {
+            // The timestamp may have been issued under other declarations than those of the check.
+            replica.pending.finish(context.number);
+            return reconsider_all(&replica, writes, waiters);
+        }
         timers.iter().for_each(|timer| timer.end(Stage::Timestamp));
         context.timers = timers;
         let stamped = Instant::now();
@@ -136,7 +146,8 @@ impl Proposer {
         let version = descriptor.epoch.version;
         let writes = Vec::with_capacity(self.replica.queued_writes().min(ops_max));
         let (waiters, timers, size) = Default::default();
-        let mut batch = Batch { version, writes, waiters, timers, size };
+        let enforcement = self.replica.ctx.oracle.enforcement();
+        let mut batch = Batch { version, enforcement, writes, waiters, timers, size };
         let mut next = Some(first);
         while let Some(proposal) = next.take() {
             let Proposal::Write(group) = proposal else {
@@ -208,6 +219,9 @@ impl Proposer {
                 continue;
             }
             match self.check_write(&request, descriptor) {
+                Ok(()) if batch.enforcement.check(&request).is_err() => {
+                    waiter.others.push((position, reconsider(&self.replica, request, sent)));
+                }
                 Ok(()) if self.replica.lacks_memory_for(&request) => {
                     waiter.others.push((position, no_capacity(&request)));
                 }
@@ -346,6 +360,14 @@ fn propose_later<T: Send>(
         drop(key_lock);
         results?.pop().ok_or(RangeError::Indeterminate)?.finish().await
     }))
+}
+
+fn reconsider_all(replica: &Arc<Replica>, writes: Vec<WriteRequest>, waiters: Vec<Waiter>) {
+    let mut writes = writes.into_iter();
+    for waiter in waiters {
+        let sent = waiter.sent;
+        waiter.respond(writes.by_ref().map(|request| reconsider(replica, request, sent)));
+    }
 }
 
 fn refuse_all(error: &RangeError, waiters: Vec<Waiter>) {

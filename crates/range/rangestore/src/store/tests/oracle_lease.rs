@@ -84,7 +84,7 @@ async fn remote_commit_of_prepared_keys_revokes_the_lease() {
             others: if has_prepares { vec!["z".into()] } else { Vec::new() },
             before: None,
             wants_results: false,
-mark: Default::default(),
+            mark: Default::default(),
         });
         let written = cluster.write(vec![put("k", "new")]).await;
         assert_eq!(written.ts > prepared, has_prepares);

@@ -46,7 +46,7 @@ async fn commit_if_unchanged(cluster: &Cluster, number: u64, ts: Timestamp) -> S
         others: Vec::new(),
         before: None,
         wants_results: false,
-mark: Default::default(),
+        mark: Default::default(),
     });
     step_reply(cluster.write_as(step.id, step.ops).await)
 }

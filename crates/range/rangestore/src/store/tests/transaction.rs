@@ -198,7 +198,7 @@ async fn commit_over_several_ranges_does_not_wait_for_its_results() {
         others: vec!["z".into()],
         before: None,
         wants_results: true,
-mark: Default::default(),
+        mark: Default::default(),
     };
     let reply = send(&cluster, WriteRequest::step(commit)).await;
     let StepReply::Decided { outcome: TxnOutcome::Committed { at, .. }, results } = reply.clone()
@@ -331,7 +331,7 @@ async fn range_that_has_too_many_dedup_records_accepts_transactions_again_withou
         others: Vec::new(),
         before: None,
         wants_results: true,
-mark: Default::default(),
+        mark: Default::default(),
     };
     send(&cluster, WriteRequest::step(commit)).await;
     let refused = start_writes(&cluster, vec![prepare(2, debit(1))]).await.remove(0).finish().await;
