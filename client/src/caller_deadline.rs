@@ -48,6 +48,18 @@ pub(crate) fn origin() -> Origin {
     CALLER.try_with(|caller| caller.origin.clone()).unwrap_or_default()
 }
 
+/// Runs `work` for the caller of this task. What it meets does not count for the other work of that caller.
+pub(crate) fn apart<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    let caller = CALLER.try_with(|caller| Caller {
+        origin: caller.origin.clone(),
+        deadline: caller.deadline,
+        has_shortened: caller.has_shortened.clone(),
+        holds_until: caller.holds_until.clone(),
+        ..Caller::default()
+    });
+    CALLER.scope(caller.unwrap_or_default(), work)
+}
+
 /// Notes that the caller has reserved a key for the time `hold`.
 pub(crate) fn note_reservation(hold: Duration) {
     let _ = CALLER.try_with(|caller| caller.holds_until.set(Some(Instant::now() + hold)));

@@ -11,7 +11,7 @@ use crate::call_error::{CallError, NoResponse};
 use crate::caller_deadline;
 use crate::if_dropped::IfDropped;
 use crate::local_node::LocalNode;
-use crate::node_link::{NodeLink, Reply, Via};
+use crate::node_link::{NodeLink, Reply, Via, Wanted};
 use crate::recent_rows::RecentRows;
 use crate::relays::Relays;
 use crate::retry::{Attempts, Next};
@@ -90,6 +90,7 @@ enum Traffic {
 }
 
 /// The error of one attempt.
+#[derive(Clone)]
 pub(crate) enum Failed {
     /// The attempt was certainly not applied.
     Definite {
@@ -318,7 +319,7 @@ impl Connection {
         body: range_request::Body,
     ) -> Result<range_response::Body, CallError> {
         let link = self.link(node, &body).map_err(NoResponse::new)?;
-        match link.send(0, 0, timeout, Duration::ZERO, false, body).await?.body {
+        match link.send(0, 0, timeout, Duration::ZERO, Wanted::default(), body).await?.body {
             range_response::Body::Error(error) => Err(WireError::from(error).into()),
             body => Ok(body),
         }
@@ -356,13 +357,13 @@ impl Connection {
         }
         let timeout = left.min(self.options.attempt_timeout);
         let d = &route.descriptor;
-        let timed = attempts.tracer.is_some();
+        let wanted = Wanted { times: attempts.tracer.is_some(), early: attempts.early.clone() };
         let begun = route.begin(started);
         let waiting = IfDropped::new(move || self.note_abandoned(node, [(route, begun)]));
         let sent = match &link {
             Ok(link) => tokio::select! {
                 biased;
-                sent = link.send(d.id.get(), d.epoch.version, timeout, attempts.age(started), timed, body) => sent,
+                sent = link.send(d.id.get(), d.epoch.version, timeout, attempts.age(started), wanted, body) => sent,
                 lost = self.until_replaced(route, node, attempts.is_first()) => Err(lost),
             },
             Err(why) => Err(NoResponse::new(why.clone())),
@@ -406,14 +407,7 @@ impl Connection {
             sent => sent,
         };
         match sent {
-            Ok(range_response::Body::Error(error)) => {
-                let error = WireError::from(error);
-                let next = self.learn_from(route, node, &error);
-                if error.code() == Code::Indeterminate {
-                    return Err(Failed::Unknown(error.into()));
-                }
-                Err(Failed::Definite { error: error.into(), next })
-            }
+            Ok(range_response::Body::Error(error)) => Err(self.refused(route, node, error.into())),
             Ok(body) => {
                 route.served_by(node);
                 attempts.note_success();
@@ -493,6 +487,15 @@ impl Connection {
             let router = self.router.clone();
             runtime.spawn(async move { router.refresh_addresses().await });
         }
+    }
+
+    /// What the `error` of `node` means for the attempt. Updates the routes from it.
+    pub fn refused(&self, route: &Route, node: NodeId, error: WireError) -> Failed {
+        let next = self.learn_from(route, node, &error);
+        if error.code() == Code::Indeterminate {
+            return Failed::Unknown(error.into());
+        }
+        Failed::Definite { error: error.into(), next }
     }
 
     /// Updates the routes from the details of an error. Returns when to make the next attempt.
@@ -577,10 +580,13 @@ impl Connection {
 
 /// Whether a request waits at the admission controller of a busy node. The others are paced.
 fn needs_admission(body: &range_request::Body) -> bool {
-    use range_request::Body::{NumberedWrite, Read, ReadMany, Transact, Write};
+    use range_request::Body::{NumberedWrite, Read, ReadMany, Transact, TransactPart, Write};
     match body {
         Write(batch) => !batch.bulk,
-        other => matches!(other, Read(_) | ReadMany(_) | NumberedWrite(_) | Transact(_)),
+        other => matches!(
+            other,
+            Read(_) | ReadMany(_) | NumberedWrite(_) | Transact(_) | TransactPart(_)
+        ),
     }
 }
 

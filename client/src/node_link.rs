@@ -17,7 +17,8 @@ use isotherm_net::Credentials;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{
-    RangeRequest, RangeRequests, RangeResponses, RequestTimes, range_request, range_response,
+    PartOutcomes, RangeRequest, RangeRequests, RangeResponse, RangeResponses, RequestTimes,
+    range_request, range_response,
 };
 use isotherm_transport::{
     QueueError, QueueReceiver, QueueSender, Recipient, StreamingCall, connect_as,
@@ -30,7 +31,7 @@ use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
@@ -63,8 +64,20 @@ pub(crate) struct Reply {
     pub step_ts: Option<Timestamp>,
 }
 
+/// Takes the responses to a part that precede its last one. Each has an outcome, so the size of the part bounds them.
+pub(crate) type EarlyOutcomes = mpsc::UnboundedSender<PartOutcomes>;
+
+/// What the caller of a request wants beside its response.
+#[derive(Default)]
+pub(crate) struct Wanted {
+    /// Whether the node is to say where the time went.
+    pub times: bool,
+    pub early: Option<EarlyOutcomes>,
+}
+
 struct Entry {
     response: oneshot::Sender<Result<Reply, NoResponse>>,
+    early: Option<EarlyOutcomes>,
     is_sent: bool,
 }
 
@@ -89,6 +102,26 @@ impl Waiting {
     /// arrived.
     fn give_up(&self, id: u64) -> Option<bool> {
         self.shard(id).lock().remove(&id).map(|entry| entry.is_sent)
+    }
+
+    /// Passes `response` to its caller, if that still waits.
+    fn deliver(&self, response: RangeResponse) {
+        let RangeResponse { id, body, times, step_ts, .. } = response;
+        match body {
+            Some(range_response::Body::Outcomes(part)) if part.has_more => {
+                let early = self.shard(id).lock().get(&id).and_then(|entry| entry.early.clone());
+                if let Some(early) = early {
+                    let _ = early.send(part);
+                }
+            }
+            body => {
+                let entry = self.shard(id).lock().remove(&id);
+                if let (Some(entry), Some(body)) = (entry, body) {
+                    let step_ts = (step_ts != 0).then_some(Timestamp(step_ts));
+                    let _ = entry.response.send(Ok(Reply { body, times, step_ts }));
+                }
+            }
+        }
     }
 
     fn fail_all(&self, why: &NoResponse) {
@@ -152,7 +185,7 @@ impl NodeLink {
         self.is_down.load(Ordering::SeqCst)
     }
 
-    /// Sends one request and waits for its response. `timed`: ask the node where the time went. `age` is the time since
+    /// Sends one request and waits for its response. `age` is the time since
     /// the first attempt. The error is indeterminate if the node may have received the request.
     pub async fn send(
         &self,
@@ -160,13 +193,13 @@ impl NodeLink {
         version: u64,
         timeout: Duration,
         age: Duration,
-        timed: bool,
+        Wanted { times: timed, early }: Wanted,
         body: range_request::Body,
     ) -> Result<Reply, NoResponse> {
         let deadline = Instant::now() + timeout;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (response, mut received) = oneshot::channel();
-        self.waiting.shard(id).lock().insert(id, Entry { response, is_sent: false });
+        self.waiting.shard(id).lock().insert(id, Entry { response, early, is_sent: false });
         let _remove = RemoveOnDrop(&self.waiting, id);
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
         let request = {
@@ -288,15 +321,7 @@ async fn run(
                     !matches!(&response.body, Some(range_response::Body::Error(error)) if error.code() == Code::Busy)
                 });
                 on_answer(served.map(|response| response.id).max().unwrap_or(0));
-                for response in message.responses {
-                    let entry = waiting.shard(response.id).lock().remove(&response.id);
-                    if let (Some(entry), Some(body)) = (entry, response.body) {
-                        let step_ts =
-                            (response.step_ts != 0).then_some(Timestamp(response.step_ts));
-                        let _ =
-                            entry.response.send(Ok(Reply { body, times: response.times, step_ts }));
-                    }
-                }
+                message.responses.into_iter().for_each(|response| waiting.deliver(response));
             }
             Ok(None) => return NoResponse::new("closed by the node").of(address),
             Err(status) => return NoResponse::from(status).of(address),
@@ -328,7 +353,7 @@ mod tests {
         let link =
             NodeLink::start(NodeId(1), free.to_string(), 0, Via::Socket(Credentials::plain()));
         let error = link
-            .send(1, 1, Duration::from_secs(10), Duration::ZERO, false, large_write())
+            .send(1, 1, Duration::from_secs(10), Duration::ZERO, Wanted::default(), large_write())
             .await
             .unwrap_err();
         assert!(!error.is_indeterminate, "{error:?}");
@@ -363,7 +388,14 @@ mod tests {
                 Via::Local(Arc::new(Failing { reads })),
             );
             let sent = link
-                .send(1, 1, Duration::from_secs(10), Duration::ZERO, false, large_write())
+                .send(
+                    1,
+                    1,
+                    Duration::from_secs(10),
+                    Duration::ZERO,
+                    Wanted::default(),
+                    large_write(),
+                )
                 .await;
             assert_eq!(sent.unwrap_err().is_indeterminate, reads);
         }
@@ -374,7 +406,7 @@ mod tests {
         let (waiting, mut callers) = (Waiting::default(), stream::FuturesUnordered::new());
         for id in 0..100 {
             let (response, failed) = oneshot::channel();
-            waiting.shard(id).lock().insert(id, Entry { response, is_sent: false });
+            waiting.shard(id).lock().insert(id, Entry { response, early: None, is_sent: false });
             callers.push(futures::FutureExt::map(failed, move |_| id));
         }
         assert_eq!(futures::FutureExt::now_or_never(callers.next()), None);
@@ -398,7 +430,7 @@ mod tests {
         let beyond = 5;
         let timeout = Duration::from_millis(500);
         let writes = (0..fit + beyond)
-            .map(|_| link.send(1, 1, timeout, Duration::ZERO, false, large_write()));
+            .map(|_| link.send(1, 1, timeout, Duration::ZERO, Wanted::default(), large_write()));
         let errors: Vec<_> = join_all(writes).await.into_iter().map(Result::unwrap_err).collect();
         assert!(errors.iter().all(|e| !e.is_indeterminate), "nothing was sent: {errors:?}");
         let has = |error: &&NoResponse, text: &str| error.why.contains(text);

@@ -2,6 +2,7 @@
 //! `request/coordinator.rs` decide whether there is one, by the class of the error (`isotherm_proto::Retry`).
 
 use crate::caller_deadline;
+use crate::node_link::EarlyOutcomes;
 use crate::retry_budget::RetryBudget;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
@@ -73,6 +74,8 @@ pub(crate) struct Attempts<'a> {
     is_first: bool,
     /// Records where the time goes, if the caller asked for it.
     pub tracer: Option<&'a Tracer>,
+    /// For the attempt of a part: takes the outcomes that do not wait for the last response.
+    pub early: Option<EarlyOutcomes>,
 }
 
 impl<'a> Attempts<'a> {
@@ -99,12 +102,18 @@ impl<'a> Attempts<'a> {
             was_overloaded: false,
             is_first: true,
             tracer: None,
+            early: None,
         }
     }
 
     /// The same attempts, recorded by `tracer`.
     pub fn traced_by(self, tracer: Option<&'a Tracer>) -> Self {
         Self { tracer, ..self }
+    }
+
+    /// Attempts with the same times, for one of several operations that have shared their first attempt.
+    pub fn for_member(&self) -> Self {
+        Self::with_limit(self.budget, self.deadline, self.deadline - self.began)
     }
 
     /// The time since the first attempt.

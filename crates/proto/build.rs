@@ -37,6 +37,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".isotherm.internal.v1.WriteOp.kind.cas_expiring")
         // Rare, and would enlarge every response.
         .boxed(".isotherm.internal.v1.Error.violation")
+        // Rare, and would enlarge every outcome.
+        .boxed(".isotherm.internal.v1.PartOutcome.kind.error")
         .compile_fds(descriptors)?;
     // Replaces the code of the public API: a codec can only be chosen for all services of a run.
     let public = protox::compile(["isotherm/v1/kv.proto"], ["proto"])?;

@@ -7,6 +7,7 @@
 //! | `log_check` | the position of the log, by which the meta service detects lost log entries |
 //! | `oracle` | timestamps: requests are batched, never prefetched |
 //! | `step_sender` | the way from the coordinator of transactions to the ranges |
+//! | `grouped_writes` | the small writes and steps that came together, by range |
 //! | `wire_errors` | the errors of the store as messages |
 //! | `expiry_notice` | tells the meta service that rows have deadlines |
 //! | `heartbeat` | reports to the meta service, and what it returns |
@@ -34,6 +35,7 @@ mod disk_usage;
 mod error;
 mod exclusions;
 mod expiry_notice;
+mod grouped_writes;
 mod heartbeat;
 mod high_water;
 mod loads;

@@ -1,13 +1,18 @@
 //! Sends the steps of transactions to the leaders of their ranges.
 
+use crate::grouped_writes::{GroupedWrites, WriteGrouper, fits_group};
 use crate::oracle::OracleStream;
 use crate::wire_errors::wire_error;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use isotherm_client::Client;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestate::txn::{StepReply, TxnStep};
-use isotherm_rangestore::{Op, OpResult, RangeError, Store, TimestampSource, WriteRequest};
-use isotherm_txn::{Ranges, Sent, StepError};
+use isotherm_rangestore::{
+    Op, OpResult, Progress, RangeError, Store, TimestampSource, WriteOutcome, WriteRequest,
+};
+use isotherm_txn::{Outgoing, Ranges, Sent, StepError};
 use isotherm_types::{Key, KeyRange, Mark, RangeId, Timestamp, fault};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,47 +36,87 @@ fn bounds(step: &TxnStep) -> (&Key, &Key) {
 /// The reply to a step with the timestamp of its entry, and whether the outcome of some copy is unknown.
 type Replied = (Result<(StepReply, Option<Timestamp>), StepError>, bool);
 
+/// Whether the attempt of `step` may hold keys in other ranges, and so must not wait for a range that is busy or unavailable.
+fn holds_keys(step: &TxnStep) -> bool {
+    step.spanning().is_some() && !fault!(PrepareAllAtOnce) && !fault!(WaitForCapacity)
+}
+
 impl StepSender {
-    /// Writes `step` to a range that this node leads, which needs no message.
-    async fn write_here(
-        &self,
-        (range, version): (RangeId, u64),
-        step: &TxnStep,
-        timeout: Duration,
-    ) -> Result<(StepReply, Option<Timestamp>), WireError> {
-        let written = self.store.write(range, version, WriteRequest::step(step.clone()), timeout);
-        let mut outcome = written.await.map_err(wire_error)?;
-        match outcome.results.pop() {
-            Some(OpResult::Txn(reply)) => Ok((*reply, Some(outcome.ts))),
-            _ => Err(wire_error(RangeError::Indeterminate)),
-        }
+    /// The range of `step` and its version, if this node leads it. Such a step needs no message.
+    fn own_range(&self, step: &TxnStep) -> Option<(RangeId, u64)> {
+        let (lowest, highest) = bounds(step);
+        let range = self.client.known_range_between(lowest, highest);
+        range.filter(|(range, _)| self.store.serves(*range))
     }
 
-    async fn deliver(&self, step: &TxnStep, mut timeout: Duration) -> Replied {
-        let ((lowest, highest), mut is_in_doubt) = (bounds(step), false);
-        let holds_keys =
-            step.spanning().is_some() && !fault!(PrepareAllAtOnce) && !fault!(WaitForCapacity);
-        let range = self.client.known_range_between(lowest, highest);
-        if let Some(range) = range.filter(|(range, _)| self.store.serves(*range)) {
-            let began = Instant::now();
-            let error = match self.write_here(range, step, timeout.min(ATTEMPT_MAX)).await {
-                Ok(replied) => {
-                    self.client.note_own_step();
-                    return (Ok(replied), false);
+    /// Writes steps to a range of this node, with one place in its queue.
+    async fn write_group(&self, group: GroupedWrites<Outgoing>) {
+        let GroupedWrites { range, version, members, writes, timeout, .. } = group;
+        let began = Instant::now();
+        let started = self.store.start_writes(range, version, writes, timeout, None).await;
+        let started = started.unwrap_or_else(|error| {
+            members.iter().map(|_| Progress::Done(Err(error.clone()))).collect()
+        });
+        let slower = FuturesUnordered::new();
+        for (outgoing, progress) in members.into_iter().zip(started) {
+            match progress {
+                Progress::Done(Ok(outcome)) => {
+                    let sent = self.sent(self.written(outcome));
+                    outgoing.reply(sent);
                 }
-                Err(error) => error,
-            };
-            is_in_doubt = matches!(error.code(), Code::Indeterminate | Code::Internal);
-            timeout = timeout.saturating_sub(began.elapsed());
-            // The client follows routes, and pauses between further copies.
-            if error.retry() != Retry::Reroute && (holds_keys || timeout.is_zero()) {
-                return (Err(StepError::Failed(error)), is_in_doubt);
+                progress => slower.push(async move {
+                    let written = progress.finish().await;
+                    let left = outgoing.timeout.saturating_sub(began.elapsed());
+                    let replied = self.after_write(&outgoing.step, written, left).await;
+                    outgoing.reply(self.sent(replied));
+                }),
             }
         }
+        slower.collect::<()>().await;
+    }
+
+    fn written(&self, mut outcome: WriteOutcome) -> Replied {
+        let Some(OpResult::Txn(reply)) = outcome.results.pop() else {
+            return (Err(StepError::Failed(wire_error(RangeError::Indeterminate))), true);
+        };
+        self.client.note_own_step();
+        (Ok((*reply, Some(outcome.ts))), false)
+    }
+
+    /// The reply to a `step` that was `written` to a range of this node. Repeats it within `timeout`, if that can help.
+    async fn after_write(
+        &self,
+        step: &TxnStep,
+        written: Result<WriteOutcome, RangeError>,
+        timeout: Duration,
+    ) -> Replied {
+        let error = match written {
+            Ok(outcome) => return self.written(outcome),
+            Err(error) => wire_error(error),
+        };
+        let is_in_doubt = matches!(error.code(), Code::Indeterminate | Code::Internal);
+        // The client follows routes, and pauses between further copies.
+        if error.retry() != Retry::Reroute && (holds_keys(step) || timeout.is_zero()) {
+            return (Err(StepError::Failed(error)), is_in_doubt);
+        }
+        let (reply, has_doubt) = self.forward(step, timeout).await;
+        (reply, is_in_doubt || has_doubt)
+    }
+
+    fn sent(&self, (reply, is_in_doubt): Replied) -> Sent {
+        if let Ok((StepReply::Prepared { .. }, ts)) = &reply {
+            self.store.note_prepare(*ts);
+        }
+        Sent { reply: reply.map(|(reply, _)| reply), is_in_doubt }
+    }
+
+    /// Sends `step` through the client of this node.
+    async fn forward(&self, step: &TxnStep, timeout: Duration) -> Replied {
+        let (lowest, highest) = bounds(step);
         let encoded = crate::sent_step::encode(step);
-        let (reply, has_doubt) =
-            self.client.send_step(lowest, highest, encoded, holds_keys, timeout).await;
-        is_in_doubt |= has_doubt;
+        let (reply, mut is_in_doubt) =
+            self.client.send_step(lowest, highest, encoded, holds_keys(step), timeout).await;
+        self.store.note_remote_reply(step);
         let reply = match reply {
             Ok(Some((reply, ts))) => match isotherm_codec::decode::<StepReply, _>(&reply) {
                 Ok(reply) => Ok((reply, ts)),
@@ -93,11 +138,39 @@ impl Ranges for StepSender {
     }
 
     async fn send(&self, step: &TxnStep, timeout: Duration) -> Sent {
-        let (reply, is_in_doubt) = self.deliver(step, timeout).await;
-        if let Ok((StepReply::Prepared { .. }, ts)) = &reply {
-            self.store.note_prepare(*ts);
+        let Some((range, version)) = self.own_range(step) else {
+            return self.sent(self.forward(step, timeout).await);
+        };
+        let (began, write) = (Instant::now(), WriteRequest::step(step.clone()));
+        let written = self.store.write(range, version, write, timeout.min(ATTEMPT_MAX)).await;
+        self.sent(self.after_write(step, written, timeout.saturating_sub(began.elapsed())).await)
+    }
+
+    async fn send_all(&self, steps: Vec<Outgoing>) {
+        let (mut groups, mut sending) = (WriteGrouper::default(), FuturesUnordered::new());
+        for outgoing in steps {
+            let Some(range) = self.own_range(&outgoing.step) else {
+                // These share a message, and the other node groups them.
+                let forwarded = async move {
+                    let replied = self.forward(&outgoing.step, outgoing.timeout).await;
+                    outgoing.reply(self.sent(replied));
+                };
+                sending.push(forwarded.boxed());
+                continue;
+            };
+            let write = WriteRequest::step(outgoing.step.clone());
+            let timeout = outgoing.timeout.min(ATTEMPT_MAX);
+            if fits_group(&write) {
+                groups.add(outgoing, range, write, timeout);
+            } else {
+                let alone = GroupedWrites::alone(outgoing, range, write, timeout);
+                sending.push(self.write_group(alone).boxed());
+            }
         }
-        Sent { reply: reply.map(|(reply, _)| reply), is_in_doubt }
+        for group in groups.finish() {
+            sending.push(self.write_group(group).boxed());
+        }
+        while sending.next().await.is_some() {}
     }
 
     fn check(&self, ops: &[Op], mark: Mark) -> Result<Mark, WireError> {

@@ -178,6 +178,12 @@ impl Action {
         self.op.is_read_only()
     }
 
+    /// Whether its result can contain the value of its key. For the gateway of a node; not a stable API.
+    #[doc(hidden)]
+    pub fn may_return_value(&self) -> bool {
+        self.op.may_return_value()
+    }
+
     /// Bytes of key and values together, by which batches and transactions are limited.
     pub fn size_bytes(&self) -> usize {
         self.op.size_bytes()

@@ -51,7 +51,7 @@ impl Client {
     }
 }
 
-fn write_id(RequestId { id, since }: RequestId) -> Result<WriteId, ClientError> {
+pub(super) fn write_id(RequestId { id, since }: RequestId) -> Result<WriteId, ClientError> {
     let Some(issued_at) = since else {
         let message = "a request id needs request_since, or a late retry would be applied again: give a timestamp \
                        from before the first attempt, from a recent response or the call for a timestamp";

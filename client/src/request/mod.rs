@@ -14,6 +14,7 @@ mod identity;
 mod insert;
 mod leader;
 mod partials;
+mod parts;
 mod plans;
 mod protected_timestamp;
 mod query_memory;

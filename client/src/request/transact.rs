@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::failed_guard::Reason;
 use isotherm_proto::internal::{self as pb, range_response};
-use isotherm_types::{Key, Mark, Timestamp, TransactionSize};
+use isotherm_types::{Key, Mark, Timestamp, TransactionSize, WriteId};
 use std::fmt;
 
 /// Options of [`Client::transact_with`].
@@ -169,22 +169,50 @@ impl Client {
         actions: Vec<Action>,
         options: TransactOptions,
     ) -> BoxFuture<'_, Result<TransactOutcome, ClientError>> {
-        Box::pin(self.send_transaction(actions, options))
+        Box::pin(async move { self.send_transaction(&Checked::new(actions, options)?).await })
     }
 
-    async fn send_transaction(
+    pub(super) async fn send_transaction(
         &self,
-        actions: Vec<Action>,
-        options: TransactOptions,
+        transaction: &Checked,
     ) -> Result<TransactOutcome, ClientError> {
-        let guarded = checked(actions)?;
-        let actions = &guarded.actions;
-        let TransactOptions { request, skip_results, mark } = options;
         let attempts = self.attempts();
-        let request = self.check_request(request, &attempts).await?;
-        let named = Named::Transaction { request, skip_results, mark };
-        let read = |_, response| outcome(actions, skip_results, response);
-        match self.send_group(actions, named, false, attempts).await?.read(actions.len(), read)? {
+        let request = self.check_request(transaction.options.request, &attempts).await?;
+        let named = transaction.named(request);
+        transaction.outcome(self.send_group(transaction.actions(), named, false, attempts).await?)
+    }
+}
+
+/// A transaction within the limits, as it is sent.
+pub(super) struct Checked {
+    guarded: Guarded,
+    pub options: TransactOptions,
+}
+
+impl Checked {
+    pub fn new(actions: Vec<Action>, options: TransactOptions) -> Result<Self, ClientError> {
+        Ok(Self { guarded: checked(actions)?, options })
+    }
+
+    /// There is at least one.
+    pub fn actions(&self) -> &[Action] {
+        &self.guarded.actions
+    }
+
+    /// How it is sent, if the id from its caller is `request`.
+    pub fn named(&self, request: Option<WriteId>) -> Named<'static> {
+        let TransactOptions { skip_results, mark, .. } = self.options;
+        Named::Transaction { request, skip_results, mark }
+    }
+
+    /// Its outcome for the caller, after it was `sent`.
+    pub fn outcome(
+        &self,
+        sent: Sent<range_response::Body>,
+    ) -> Result<TransactOutcome, ClientError> {
+        let (guarded, skip_results) = (&self.guarded, self.options.skip_results);
+        let read = |_, response| outcome(&guarded.actions, skip_results, response);
+        match sent.read(guarded.actions.len(), read)? {
             Sent::Done(TransactOutcome::Committed { ts, mut results }) => {
                 guarded.merge_results(&mut results, ts, skip_results);
                 Ok(TransactOutcome::Committed { ts, results })

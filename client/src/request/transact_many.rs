@@ -1,4 +1,4 @@
-//! Independent transactions in one call. Those for one node share its messages, and each has its own retries.
+//! Independent transactions in one call. `parts.rs` sends them.
 
 use super::action::Action;
 use super::transact::{TransactOptions, TransactOutcome};
@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, Join, Ready, join, ready};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
 use isotherm_types::limits::{REQUEST_BYTES_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX};
+use parking_lot::Mutex;
 use std::iter::Enumerate;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -92,16 +93,12 @@ impl Client {
                 actions().count(),
                 actions().map(Action::size_bytes).sum(),
             )?;
-            let requests = transactions.iter().filter_map(|(_, options)| options.request);
-            let newest = requests.max_by_key(|request| request.since);
-            // So that not each of them asks for a timestamp. Those that are concerned report a failure.
-            let _ = self.check_request(newest, &self.attempts()).await;
-            let each = Concurrent::from_iter(
-                transactions
-                    .into_iter()
-                    .map(|(actions, options)| self.transact_with(actions, options)),
-            );
-            let mut outcomes: Vec<_> = each.collect().await;
+            let outcomes = Mutex::new(Vec::with_capacity(transactions.len()));
+            let ended = |at: usize, outcome: Result<TransactOutcome, ClientError>| {
+                outcomes.lock().push((at, outcome));
+            };
+            self.transact_each(transactions, &ended).await;
+            let mut outcomes = outcomes.into_inner();
             outcomes.sort_unstable_by_key(|(at, _)| *at);
             Ok(outcomes.into_iter().map(|(_, outcome)| outcome).collect())
         })

@@ -224,12 +224,23 @@ impl Client {
         unknown: bool,
         mut attempts: Attempts<'_>,
     ) -> Result<Sent<range_response::Body>, ClientError> {
+        let sending = self.identify(writes, named, &mut attempts).await?;
+        RangeWrites { unknown, ..sending }.send(None, attempts).await
+    }
+
+    /// Gives `writes` the identity for all their attempts.
+    pub(super) async fn identify<'a>(
+        &'a self,
+        writes: &'a [Action],
+        named: Named<'a>,
+        attempts: &mut Attempts<'_>,
+    ) -> Result<RangeWrites<'a>, ClientError> {
         let connection = &*self.connection;
         let identity = match named.request() {
             Some(request) => IdentitySource::Request(request),
-            None => IdentitySource::Ticket(self.begin(&mut attempts).await?),
+            None => IdentitySource::Ticket(self.begin(attempts).await?),
         };
-        let mut sending = RangeWrites {
+        Ok(RangeWrites {
             connection,
             writes,
             parts: Vec::new(),
@@ -237,41 +248,13 @@ impl Client {
             identity,
             issued_at: connection.newest_ts(),
             is_expired: false,
-            unknown,
-        };
-        loop {
-            let (error, next) = match sending.locate(&attempts).await {
-                Ok(route) => {
-                    if !sending.is_inside(&route) {
-                        if sending.may_regroup() {
-                            return Ok(Sent::Regroup { unknown: sending.unknown });
-                        }
-                        sending.narrow_to(&route)?;
-                    }
-                    let request = sending.next_request();
-                    match connection.attempt(&route, &attempts, request).await {
-                        Ok(response) => {
-                            sending.observe(&response);
-                            return Ok(sending.finish(response));
-                        }
-                        Err(failed) => sending.retry(failed)?,
-                    }
-                }
-                Err(error) => {
-                    retry_routing(error).map_err(|e| mark_indeterminate(e, sending.unknown))?
-                }
-            };
-            if !attempts.again(next).await {
-                let route = connection.router.cached(writes[0].key());
-                let error = connection.give_up(route.as_deref(), error);
-                return Err(mark_indeterminate(error, sending.unknown));
-            }
-        }
+            unknown: false,
+        })
     }
 }
 
 /// Writes that are being sent to one range, and what their attempts have shown.
-struct RangeWrites<'a> {
+pub(super) struct RangeWrites<'a> {
     connection: &'a Connection,
     writes: &'a [Action],
     /// The indexes of the writes that were left after each split. Each part has the first write, and is shorter than the one before.
@@ -289,6 +272,45 @@ struct RangeWrites<'a> {
 }
 
 impl RangeWrites<'_> {
+    /// Makes attempts until one succeeds, is refused for good, or the time limit expires. A transaction whose attempt in a part has
+    /// `failed` goes on from there.
+    pub async fn send(
+        mut self,
+        mut failed: Option<Failed>,
+        mut attempts: Attempts<'_>,
+    ) -> Result<Sent<range_response::Body>, ClientError> {
+        let connection = self.connection;
+        loop {
+            let (error, next) = if let Some(failed) = failed.take() {
+                self.retry(failed)?
+            } else {
+                match self.locate(&attempts).await {
+                    Ok(route) => {
+                        if !self.is_inside(&route) {
+                            if self.may_regroup() {
+                                return Ok(Sent::Regroup { unknown: self.unknown });
+                            }
+                            self.narrow_to(&route)?;
+                        }
+                        let request = self.next_request();
+                        match connection.attempt(&route, &attempts, request).await {
+                            Ok(response) => return Ok(self.finish(response)),
+                            Err(failed) => self.retry(failed)?,
+                        }
+                    }
+                    Err(error) => {
+                        retry_routing(error).map_err(|e| mark_indeterminate(e, self.unknown))?
+                    }
+                }
+            };
+            if !attempts.again(next).await {
+                let route = connection.router.cached(self.writes[0].key());
+                let error = connection.give_up(route.as_deref(), error);
+                return Err(mark_indeterminate(error, self.unknown));
+            }
+        }
+    }
+
     /// The route of the first key. Gets a newer timestamp first if `issued_at` is too old.
     async fn locate(&self, attempts: &Attempts<'_>) -> Result<Arc<Route>, ClientError> {
         if self.is_expired {
@@ -329,7 +351,8 @@ impl RangeWrites<'_> {
     }
 
     /// The outcome of the attempt that was applied, which can have had more writes than the last one.
-    fn finish(self, response: range_response::Body) -> Sent<range_response::Body> {
+    pub fn finish(self, response: range_response::Body) -> Sent<range_response::Body> {
+        self.observe(&response);
         let was_applied = |part: &Vec<usize>| matches!(&response, range_response::Body::Write(done) if done.results.len() == part.len());
         match self.parts.into_iter().find(was_applied) {
             Some(indexes) => Sent::Part { indexes, done: response },
@@ -338,7 +361,7 @@ impl RangeWrites<'_> {
     }
 
     /// The request of the next attempt.
-    fn next_request(&mut self) -> range_request::Body {
+    pub fn next_request(&mut self) -> range_request::Body {
         if self.is_expired {
             // No attempt was applied, so the write may be issued again at a newer timestamp.
             (self.issued_at, self.is_expired) = (self.connection.newest_ts(), false);

@@ -1,7 +1,6 @@
 //! The internal RPCs of a node. `isotherm_gateway` has the public ones.
 //!
 //! * `range`, `range_stream`: requests of clients that route, sent to the leader of a range;
-//! * `grouped_writes`: the small writes of one message, by range;
 //! * `transactions`: transactions, which `isotherm_txn` coordinates, and their steps;
 //! * `routes`: descriptors, leaders and addresses of the ranges that this node hosts;
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
@@ -21,7 +20,6 @@ mod convert;
 mod erase;
 #[cfg(test)]
 mod fuzz_tests;
-mod grouped_writes;
 mod merge;
 mod meta_backup;
 mod queries;

@@ -5,6 +5,7 @@
 use super::convert::{step_request, transact_result, wire_error};
 use crate::metrics as names;
 use crate::step_sender::StepSender;
+use futures::FutureExt;
 use isotherm_gateway::BUSY_PAUSE;
 use isotherm_memory::{ByteBudget, MemoryPlan, Pool};
 use isotherm_net::{AuditKind, Role};
@@ -52,23 +53,23 @@ impl Transactions {
         transactions
     }
 
-    /// Coordinates `transaction`, if this node leads its primary `range`.
-    pub(super) async fn transact(
+    /// Begins to coordinate `transactions`, if this node leads their `primary` range. Returns the response to each.
+    pub(super) async fn begin(
         &self,
         store: &Store,
-        (range, version): (RangeId, u64),
-        transaction: Transaction,
+        primary: (RangeId, u64),
+        transactions: Vec<Transaction>,
         timeout: Duration,
-    ) -> range_response::Body {
-        let bytes = transaction.ops.iter().map(Op::size_bytes).sum();
-        let held = HeldRequests { count: 1, bytes, are_writes: true };
-        let timeout = store.hold(range, held, timeout).await;
-        let checked = store.check_coordinator((range, version), &transaction.ops, timeout).await;
-        let finished = match checked {
-            Ok(timeout) => self.coordinator.transact(transaction, timeout).await,
-            Err(error) => Err(wire_error(error)),
-        };
-        body(finished)
+    ) -> Result<Vec<impl Future<Output = range_response::Body> + Send + use<>>, RangeError> {
+        let bytes = transactions.iter().flat_map(|one| &one.ops).map(Op::size_bytes).sum();
+        let held = HeldRequests { count: transactions.len(), bytes, are_writes: true };
+        let timeout = store.hold(primary.0, held, timeout).await;
+        // One over several ranges has the stricter check.
+        let spanning = transactions.iter().find(|one| !store.is_single_range(primary, &one.ops));
+        let ops = spanning.map_or(&[][..], |one| &one.ops[..]);
+        let timeout = store.check_coordinator(primary, ops, timeout).await?;
+        let outcomes = self.coordinator.begin(transactions, timeout);
+        Ok(outcomes.into_iter().map(|outcome| outcome.map(body)).collect::<Vec<_>>())
     }
 
     /// Whether `transaction` can be written as its [`Transaction::lone_commit`]. A failing range needs the coordinator,
@@ -153,6 +154,9 @@ fn is_marked(request: &RangeRequest) -> bool {
         Some(range_request::Body::Write(batch)) => has_mark(batch),
         Some(range_request::Body::NumberedWrite(numbered)) => numbered.batch.iter().any(has_mark),
         Some(range_request::Body::Transact(transact)) => transact.batch.iter().any(has_mark),
+        Some(range_request::Body::TransactPart(part)) => {
+            part.transactions.iter().flat_map(|one| &one.batch).any(has_mark)
+        }
         _ => false,
     }
 }

@@ -32,6 +32,12 @@ pub const TRANSACTION_OPS_MAX: usize = 2000;
 pub const TRANSACTIONS_MAX: usize = 5000;
 /// … and most operations of them all.
 pub const TRANSACTIONS_OPS_MAX: usize = 50_000;
+/// Most transactions in a part, which is one request to the leader of their primary range, …
+pub const PART_TRANSACTIONS_MAX: usize = 256;
+/// … most operations of them all, …
+pub const PART_OPS_MAX: usize = 2048;
+/// … and most bytes of their keys and values.
+pub const PART_BYTES_MAX: usize = 256 * 1024;
 /// Most values in all rows of one `Insert`, which has at most [`TRANSACTIONS_MAX`] rows.
 pub const INSERT_VALUES_MAX: usize = 200_000;
 /// Most statements of one `Execute`.

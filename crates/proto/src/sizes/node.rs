@@ -7,12 +7,13 @@ use isotherm_types::activity::Tallies;
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, CHANGE_PAGE_BYTES, DELETE_PAGE_BYTES,
     FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX,
-    MESSAGE_BYTES_MAX, NODES_MAX, OBSTACLE_BYTES_MAX, PARTIAL_BYTES_MAX, PARTS_BYTES_MAX,
-    PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
-    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, RANGES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
-    REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX,
-    SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, TABLE_WRITE_OPS_MAX, VALUE_BYTES_MAX,
-    VOTE_CHECKS_MAX, WAKES_MAX, WANTED_RANGES_MAX, WANTS_BYTES_MAX,
+    MESSAGE_BYTES_MAX, NODES_MAX, OBSTACLE_BYTES_MAX, PART_TRANSACTIONS_MAX, PARTIAL_BYTES_MAX,
+    PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX,
+    QUERY_TEXT_BYTES_MAX, RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, RANGES_MAX,
+    READ_KEYS_MAX, REPLICAS_MAX, REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX,
+    SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX, SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX,
+    TABLE_WRITE_OPS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX, WAKES_MAX, WANTED_RANGES_MAX,
+    WANTS_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -189,6 +190,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "a value, or fields of a hash",
     ),
     ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
+    (
+        "isotherm.internal.v1.TransactPart.transactions",
+        Items(PART_TRANSACTIONS_MAX),
+        "node/src/service/range_stream/parts.rs",
+    ),
+    (
+        "isotherm.internal.v1.PartOutcomes.outcomes",
+        Items(PART_TRANSACTIONS_MAX),
+        "one per transaction",
+    ),
     ("isotherm.internal.v1.TransactResult.results", Items(BULK_OPS_MAX), "one per operation"),
     (
         "isotherm.internal.v1.FailedGuard.value",
@@ -380,6 +391,21 @@ pub(super) const WHOLE: &[MessageLimit] = &[
     ),
     (
         "isotherm.internal.v1.TransactResult",
+        RANGE_RESPONSE_BYTES_MAX,
+        "refused beyond it: node/src/service/range_stream/mod.rs",
+    ),
+    (
+        "isotherm.internal.v1.TransactPart",
+        WRITES,
+        "operations, keys and values together: node/src/service/range_stream/parts.rs",
+    ),
+    (
+        "isotherm.internal.v1.PartOutcome",
+        RANGE_RESPONSE_BYTES_MAX,
+        "it is a part of a response: node/src/service/range_stream/mod.rs",
+    ),
+    (
+        "isotherm.internal.v1.PartOutcomes",
         RANGE_RESPONSE_BYTES_MAX,
         "refused beyond it: node/src/service/range_stream/mod.rs",
     ),

@@ -1,13 +1,16 @@
-//! Admits transactions, and runs each in a task.
+//! Admits transactions, and runs those that came together in one task.
 
 use crate::attempt::TxnDeadlines;
 use crate::metrics as names;
+use crate::outbox::Outbox;
 use crate::ranges::{Ranges, busy};
 use crate::resolver::{self, Abandoned};
 use crate::run::Run;
 use crate::shared::Shared;
 use crate::steps::Steps;
 use crate::transaction::{Finished, Transaction};
+use futures::FutureExt;
+use futures::stream::FuturesUnordered;
 use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
@@ -46,36 +49,53 @@ impl<R: Ranges> Coordinator<R> {
         &self.shared.faults
     }
 
-    /// Executes `transaction` within `timeout`. After an error other than `Indeterminate` this call has written nothing.
+    /// Begins independent `transactions`, which have `timeout`, and returns the outcome of each. After an error other than
+    /// `Indeterminate` this call has written nothing of that transaction.
     ///
-    /// The work runs in a task, so that a slow caller holds no keys. If this future is dropped, the current attempt is
-    /// finished and cleaned up, and no other one begins.
+    /// The work runs in a task, so that a slow caller holds no keys. If the future of an outcome is dropped, the current attempt
+    /// is finished and cleaned up, and no other one begins.
+    pub fn begin(
+        &self,
+        transactions: Vec<Transaction>,
+        timeout: Duration,
+    ) -> Vec<impl Future<Output = Result<Finished, WireError>> + Send + use<R>> {
+        let (outbox, began) = (Arc::<Outbox>::default(), Instant::now());
+        let (runs, mut outcomes) =
+            (FuturesUnordered::new(), Vec::with_capacity(transactions.len()));
+        for transaction in transactions {
+            let (caller, response) = oneshot::channel();
+            outcomes.push(response.map(|response| response.unwrap_or_else(|_| Err(ended()))));
+            let held = match self.admit(&transaction) {
+                Ok(held) => held,
+                Err(error) => {
+                    let _ = caller.send(Err(error));
+                    continue;
+                }
+            };
+            let steps =
+                Steps::of_transaction(self.shared.clone(), outbox.clone(), transaction.ops.len());
+            let run =
+                Run { steps, transaction, began, deadlines: TxnDeadlines::new(began, timeout) };
+            runs.push(async move {
+                run.execute(caller).await;
+                drop(held);
+            });
+        }
+        let shared = self.shared.clone();
+        tokio::spawn(async move { outbox.run(&shared.ranges, runs).await });
+        outcomes
+    }
+
+    /// As [`Self::begin`], for one transaction.
     pub async fn transact(
         &self,
         transaction: Transaction,
         timeout: Duration,
     ) -> Result<Finished, WireError> {
-        if transaction.ops.is_empty() {
-            return Err(WireError::new(Code::Invalid, "a transaction has no operations"));
-        }
-        // Keys and values exist once more in the encoded steps.
-        let bytes: usize = transaction.ops.iter().map(|op| OP_BYTES + 2 * op.size_bytes()).sum();
-        let Some(held) = self.admit(&transaction, TRANSACTION_BYTES + bytes) else {
-            metrics::counter!(names::TRANSACTIONS, "outcome" => "overloaded").increment(1);
-            return Err(busy("this node coordinates too many transactions: try again later"));
+        let Some(outcome) = self.begin(vec![transaction], timeout).pop() else {
+            return Err(ended());
         };
-        let steps = Steps::of_transaction(self.shared.clone(), transaction.ops.len());
-        let began = Instant::now();
-        let run = Run { steps, transaction, began, deadlines: TxnDeadlines::new(began, timeout) };
-        let (caller, response) = oneshot::channel();
-        tokio::spawn(async move {
-            run.execute(caller).await;
-            drop(held);
-        });
-        response.await.unwrap_or_else(|_| {
-            let why = "the coordinator of the transaction ended: its outcome is unknown";
-            Err(WireError::new(Code::Indeterminate, why))
-        })
+        outcome.await
     }
 
     /// Counts a transaction that needed no coordinator, and has got `response` after this `time`.
@@ -89,7 +109,19 @@ impl<R: Ranges> Coordinator<R> {
     }
 
     /// Takes memory for `transaction`.
-    fn admit(&self, transaction: &Transaction, bytes: usize) -> Option<BytesHeld> {
+    fn admit(&self, transaction: &Transaction) -> Result<BytesHeld, WireError> {
+        if transaction.ops.is_empty() {
+            return Err(WireError::new(Code::Invalid, "a transaction has no operations"));
+        }
+        // Keys and values exist once more in the encoded steps.
+        let bytes: usize = transaction.ops.iter().map(|op| OP_BYTES + 2 * op.size_bytes()).sum();
+        self.take_memory(transaction, TRANSACTION_BYTES + bytes).ok_or_else(|| {
+            metrics::counter!(names::TRANSACTIONS, "outcome" => "overloaded").increment(1);
+            busy("this node coordinates too many transactions: try again later")
+        })
+    }
+
+    fn take_memory(&self, transaction: &Transaction, bytes: usize) -> Option<BytesHeld> {
         if transaction.ops.iter().any(|op| self.is_failing(op.key())) {
             return self.failing_memory.try_take(bytes);
         }
@@ -106,4 +138,9 @@ impl<R: Ranges> Coordinator<R> {
     pub async fn run_resolver(&self, find: impl FnMut() -> Abandoned + Send) {
         resolver::run(&Steps::of_resolver(self.shared.clone()), find).await;
     }
+}
+
+fn ended() -> WireError {
+    let why = "the coordinator of the transaction ended: its outcome is unknown";
+    WireError::new(Code::Indeterminate, why)
 }

@@ -5,13 +5,14 @@
 //!
 //! | module | what |
 //! |---|---|
-//! | `coordinator` | admits transactions, and runs each in a task |
+//! | `coordinator` | admits transactions, and runs those that came together in one task |
 //! | `resolver` | finishes abandoned transactions, and deletes records in batches |
 //! | `single_range` | transactions within one range, which need no coordinator |
 //! | `run` | one transaction: retries, the response, and what follows it |
 //! | `attempt` | one attempt, up to its decision |
 //! | `results` | the results of a committed transaction |
 //! | `steps` | sends steps to all ranges that have some of their keys |
+//! | `outbox` | collects the steps of the transactions of one task |
 //! | `shared` | what the transactions of a node share |
 //! | `failing` | the ranges whose last step has failed |
 //! | `transaction` | requests and their outcomes |
@@ -22,6 +23,7 @@
 mod attempt;
 mod coordinator;
 mod failing;
+mod outbox;
 mod ranges;
 mod resolver;
 mod results;
@@ -36,6 +38,6 @@ mod transaction;
 use isotherm_types::metrics;
 
 pub use coordinator::Coordinator;
-pub use ranges::{Ranges, Sent, StepError};
+pub use ranges::{Outgoing, Ranges, Sent, StepError};
 pub use resolver::Abandoned;
 pub use transaction::{Finished, Transaction};

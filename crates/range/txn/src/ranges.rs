@@ -1,5 +1,8 @@
 //! The trait through which steps reach ranges.
 
+use futures::StreamExt;
+use futures::channel::oneshot;
+use futures::stream::FuturesUnordered;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_rangestate::ops::Op;
@@ -23,6 +26,19 @@ pub trait Ranges: Send + Sync + 'static {
     /// queued behind an intent that the other has yet to resolve.
     fn send(&self, step: &TxnStep, timeout: Duration) -> impl Future<Output = Sent> + Send;
 
+    /// Sends each of the independent `steps` as [`Self::send`] does, and passes on its reply as soon as that is there. Steps for one
+    /// range can share a place in its queue.
+    fn send_all(&self, steps: Vec<Outgoing>) -> impl Future<Output = ()> + Send {
+        let sending = FuturesUnordered::new();
+        for outgoing in steps {
+            sending.push(async move {
+                let sent = self.send(&outgoing.step, outgoing.timeout).await;
+                outgoing.reply(sent);
+            });
+        }
+        sending.collect::<()>()
+    }
+
     /// A new timestamp of the oracle. It need not be confirmed by a quorum.
     fn timestamp(&self) -> impl Future<Output = Result<Timestamp, WireError>> + Send;
 
@@ -30,6 +46,23 @@ pub trait Ranges: Send + Sync + 'static {
     /// Returns the mark of its Commit, which is refused under other declarations.
     fn check(&self, _ops: &[Op], mark: Mark) -> Result<Mark, WireError> {
         Ok(mark)
+    }
+}
+
+/// A step for whose reply a transaction waits.
+pub struct Outgoing {
+    /// The step.
+    pub step: TxnStep,
+    /// As for [`Ranges::send`].
+    pub timeout: Duration,
+    pub(crate) reply: oneshot::Sender<Sent>,
+}
+
+impl Outgoing {
+    /// Lets its transaction go on.
+    pub fn reply(self, sent: Sent) {
+        // The task of the transaction may be ending with its runtime.
+        let _ = self.reply.send(sent);
     }
 }
 

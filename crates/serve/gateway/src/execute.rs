@@ -20,10 +20,11 @@ use crate::spill::SpillSpace;
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};
 use crate::watches::STREAMS_MAX;
 use crate::write_kind::{Kind, other_result, written};
+use futures::future::{join, join_all};
 use isotherm_aggregate::Query;
 use isotherm_client::{
     Action, ActionResult, AggregateOptions, Client, ClientError, Entry, ErrorKind, Holding, Index,
-    RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
+    RangeIndex, RowReader, ScanOptions, TransactOutcome, Ttl, WriteResult,
 };
 use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
 use isotherm_pacer::{Account, Class, Pacer};
@@ -271,12 +272,9 @@ impl Gateway {
         request: Authorized<Transact>,
     ) -> Result<TransactOutcome, GatewayError> {
         self.pacer.note_foreground();
-        let Transact { actions, id, skip_results } = request.into_inner();
-        let mut options = TransactOptions::default().with_request(id);
+        let (actions, options) = request.into_inner().into_call();
         let mut keys = Vec::new();
-        if skip_results {
-            options = options.without_results();
-        } else {
+        if !options.skip_results && actions.iter().any(Action::may_return_value) {
             keys.extend(actions.iter().map(hashes::read_key));
         }
         let mut outcome = self.client.transact_with(actions, options).await?;
@@ -284,6 +282,31 @@ impl Gateway {
             hashes::forget_in_transaction(&self.client, keys, *ts, results).await;
         }
         Ok(outcome)
+    }
+
+    /// Runs independent transactions as [`Self::transact`] does, and passes the position and the outcome of each to `ended` as soon
+    /// as it is known. Those with one primary range travel together.
+    pub async fn transact_each(
+        &self,
+        requests: Vec<Authorized<Transact>>,
+        ended: &(dyn Fn(usize, Result<TransactOutcome, GatewayError>) + Sync),
+    ) {
+        self.pacer.note_foreground();
+        let (mut positions, mut calls) = (Vec::new(), Vec::with_capacity(requests.len()));
+        let mut reading = Vec::new();
+        for (at, request) in requests.into_iter().enumerate() {
+            // The values that it gets have to be told from hashes.
+            if request.get().actions.iter().any(Action::may_return_value) {
+                reading.push(async move { ended(at, self.transact(request).await) });
+            } else {
+                positions.push(at);
+                calls.push(request.into_inner().into_call());
+            }
+        }
+        let passed = |at: usize, outcome: Result<TransactOutcome, ClientError>| {
+            ended(positions[at], outcome.map_err(GatewayError::from));
+        };
+        join(self.client.transact_each(calls, &passed), join_all(reading)).await;
     }
 
     /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.

@@ -1,7 +1,7 @@
 //! Typed requests, and the keys that they use. Scans and aggregates are the options of the client.
 
 use isotherm_client::{
-    Action, AggregateOptions, Index, RequestId, ScanOptions, WatchOptions, Write,
+    Action, AggregateOptions, Index, RequestId, ScanOptions, TransactOptions, WatchOptions, Write,
 };
 use isotherm_net::Role;
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -104,6 +104,15 @@ pub struct Transact {
     pub id: Option<RequestId>,
     /// Whether the sender needs only the outcome.
     pub skip_results: bool,
+}
+
+impl Transact {
+    /// The arguments for the client of the node.
+    pub(crate) fn into_call(self) -> (Vec<Action>, TransactOptions) {
+        let mut options = TransactOptions::default().with_request(self.id);
+        options.skip_results = self.skip_results;
+        (self.actions, options)
+    }
 }
 
 impl UsesData for Transact {

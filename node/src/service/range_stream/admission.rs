@@ -3,7 +3,7 @@
 //! Every port reaches the ranges through such streams, so only here do requests wait for the controller. The steps of a
 //! transaction skip it, because the transaction was admitted and may hold keys. Scans and bulk writes are paced instead.
 
-use super::{Context, OPERATION_BYTES, Served};
+use super::{Context, OPERATION_BYTES, Served, is_last};
 use crate::metrics as names;
 use crate::service::transactions::is_node;
 use isotherm_admission::{AdmissionHandle, Arrival, Kind, Refusal, Resources, Verdict};
@@ -11,7 +11,9 @@ use isotherm_gateway::{Authorized, BUSY_PAUSE};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::{Code, Reason};
 use isotherm_proto::internal::range_request::Body;
-use isotherm_proto::internal::{RangeRequest, RangeResponse, WriteOp, range_response};
+use isotherm_proto::internal::{
+    PartOutcome, RangeRequest, RangeResponse, Transact, WriteOp, part_outcome, range_response,
+};
 use isotherm_types::activity::Tallies;
 use isotherm_types::{Key, Origin, RangeId, fault};
 use std::collections::HashMap;
@@ -120,8 +122,14 @@ impl StreamAdmission {
 
     /// Gives the capacity of the requests with these `responses` to others.
     pub fn finish(&self, responses: &[RangeResponse]) {
-        let is_error = |r: &RangeResponse| matches!(r.body, Some(range_response::Body::Error(_)));
-        self.handle.finish(responses.iter().map(|r| (r.id, !is_error(r))));
+        let is_result = |one: &PartOutcome| matches!(one.kind, Some(part_outcome::Kind::Result(_)));
+        let has_succeeded = |response: &RangeResponse| match &response.body {
+            Some(range_response::Body::Error(_)) => false,
+            Some(range_response::Body::Outcomes(part)) => part.outcomes.iter().any(is_result),
+            _ => true,
+        };
+        let last = responses.iter().filter(|response| is_last(response));
+        self.handle.finish(last.map(|response| (response.id, has_succeeded(response))));
     }
 }
 
@@ -162,7 +170,20 @@ fn some_keys(ops: &[WriteOp]) -> impl Iterator<Item = &Key> {
     ops.iter().take(2).chain(ops.iter().skip(2).next_back()).map(|op| &op.key)
 }
 
-/// The kind of `request`, and what it reads and writes; `None` if it needs no admission.
+/// The transactions of `request`.
+fn transactions_of(request: &RangeRequest) -> &[Transact] {
+    match &request.body {
+        Some(Body::Transact(transact)) => std::slice::from_ref(transact),
+        Some(Body::TransactPart(part)) => &part.transactions,
+        _ => &[],
+    }
+}
+
+fn ops_of(transact: &Transact) -> &[WriteOp] {
+    transact.batch.as_ref().map_or(&[][..], |batch| &batch.ops[..])
+}
+
+/// The kind of `request`, and what it reads and writes, or what the first transaction of a part does; `None` if it needs no admission.
 fn keys_to_admit<'a>(
     stream: &Served,
     request: &'a RangeRequest,
@@ -177,7 +198,9 @@ fn keys_to_admit<'a>(
         Body::ReadMany(read) => (Kind::Read, &read.keys, &[]),
         Body::Write(batch) if !batch.bulk => (Kind::Write, &[], &batch.ops),
         Body::NumberedWrite(numbered) => (Kind::Write, &[], &numbered.batch.as_ref()?.ops),
-        Body::Transact(transact) => (Kind::Write, &[], &transact.batch.as_ref()?.ops),
+        Body::Transact(_) | Body::TransactPart(_) => {
+            (Kind::Write, &[], ops_of(transactions_of(request).first()?))
+        }
         _ => return None,
     })
 }
@@ -190,7 +213,8 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
     reads.iter().take(1).chain(some_keys(writes)).for_each(|key| resources.add_key(key));
     let bytes = body.encoded_len();
     let mut cost = 1 + (reads.len() + writes.len()) / KEYS_PER_COST + bytes / BYTES_PER_COST;
-    if matches!(body, Body::Transact(_)) {
+    if let [_, others @ ..] = transactions_of(request) {
+        cost += others.iter().map(|one| 1 + ops_of(one).len() / KEYS_PER_COST).sum::<usize>();
         cost *= TRANSACTION_COST;
         // No route of the primary range is cached unless this node has coordinated in it.
         let primary = stream.store.descriptor_of(RangeId(request.range_id));
@@ -244,12 +268,7 @@ fn refusal(stream: &Served, request: &RangeRequest, why: Refusal) -> RangeRespon
         return overloaded(stream, request.id, pause);
     }
     metrics::counter!(names::REQUESTS_REFUSED, "reason" => "stalled").increment(1);
-    let mut ops = match &request.body {
-        Some(Body::Transact(transact)) => transact.batch.as_slice(),
-        _ => &[],
-    }
-    .iter()
-    .flat_map(|batch| &batch.ops);
+    let mut ops = transactions_of(request).iter().flat_map(ops_of);
     let (code, cause) = match ops.any(|op| stream.transactions.is_failing(&op.key)) {
         true => (Code::Unavailable, "a range of the transaction does not respond"),
         false => (Code::Busy, "earlier requests still wait for a transaction, a range or a disk"),

@@ -6,14 +6,15 @@
 use super::admission::{AdmittedRequest, overloaded};
 use super::delete_span::delete_page;
 use super::pages::Pages;
+use super::parts::transact_part;
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
-use super::writes::{bulk_operation, transact, write_grouped, write_operation};
+use super::writes::{Writes, bulk_operation, write_operation};
 use super::{Context, Operation, Running, busy, response, spawned};
+use crate::grouped_writes::fits_group;
 use crate::service::convert::{
     check_key, numbered_request, page_read, page_result, point_reads, transaction, write_request,
 };
-use crate::service::grouped_writes::WriteGrouper;
 use crate::service::transactions::check_sender;
 use futures::FutureExt;
 use isotherm_admission::Verdict;
@@ -76,7 +77,7 @@ fn begin(
     refused: &mut Vec<RangeResponse>,
 ) {
     let mut reads = Reads::default();
-    let mut writes = WriteGrouper::default();
+    let mut writes = Writes::default();
     for request in requests {
         let id = request.0.get().id;
         match operation(context, request, &mut reads, &mut writes, &running.scans) {
@@ -87,7 +88,7 @@ fn begin(
             Err(error) => refused.push(response(id, Err(error))),
         }
     }
-    running.operations.extend(writes.finish().map(|group| write_grouped(context.clone(), group)));
+    running.operations.extend(writes.finish(context));
     running.operations.extend(reads.finish(context));
 }
 
@@ -97,7 +98,7 @@ fn operation(
     context: &Context,
     (request, timeout): AdmittedRequest,
     reads: &mut Reads,
-    writes: &mut WriteGrouper,
+    writes: &mut Writes,
     scans: &Arc<Pages>,
 ) -> Result<Option<Operation>, RangeError> {
     let RangeRequest { id, range_id, version, body, timed, user, connection, .. } =
@@ -149,8 +150,8 @@ fn operation(
         ))),
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
-            if timer.is_none() && WriteGrouper::accepts(&write) {
-                writes.add(id.into(), (range, version), write, timeout);
+            if timer.is_none() && fits_group(&write) {
+                writes.add(id, (range, version), write, timeout);
                 return Ok(None);
             }
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
@@ -160,7 +161,10 @@ fn operation(
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::Transact(request)) => {
-            Ok(transact(context, id, (range, version), transaction(request)?, timeout, writes))
+            Ok(writes.transact(context, id, (range, version), transaction(request)?, timeout))
+        }
+        Some(range_request::Body::TransactPart(part)) => {
+            transact_part(context, id, (range, version), part, timeout).map(Some)
         }
         Some(range_request::Body::Step(step)) => {
             let write = context.stream.transactions.admit(&step, context.message.bytes())?;
@@ -169,8 +173,8 @@ fn operation(
             {
                 context.stream.store.note_remote_step(step);
             }
-            if WriteGrouper::accepts(&write) {
-                writes.add(id.into(), (range, version), write, timeout);
+            if fits_group(&write) {
+                writes.add(id, (range, version), write, timeout);
                 return Ok(None);
             }
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, None)))

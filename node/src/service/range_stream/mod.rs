@@ -18,6 +18,7 @@ mod delete_span;
 mod dispatch;
 mod joined;
 mod pages;
+mod parts;
 mod reads;
 mod watches;
 mod writes;
@@ -41,7 +42,8 @@ use isotherm_pacer::{Account, Class};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
-    RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
+    Error, PartOutcome, RangeRequest, RangeRequests, RangeResponse, RangeResponses, Transact,
+    part_outcome, range_request, range_response,
 };
 use isotherm_rangestore::{Op, RangeError, Store};
 use isotherm_task::AbortOnDropHandle;
@@ -78,6 +80,35 @@ struct Completed {
     held: Option<BytesHeld>,
     /// The operations for the remaining requests. Started once these responses were sent.
     rest: Vec<Operation>,
+}
+
+impl Completed {
+    fn absorb(&mut self, more: Self) {
+        self.responses.extend(more.responses);
+        self.rest.extend(more.rest);
+        match (&mut self.held, more.held) {
+            (Some(held), Some(more)) => held.absorb(more),
+            (held, more) => *held = held.take().or(more),
+        }
+    }
+}
+
+/// Whether no other response to its request follows.
+fn is_last(response: &RangeResponse) -> bool {
+    !matches!(&response.body, Some(range_response::Body::Outcomes(part)) if part.has_more)
+}
+
+/// The error of `response`, or those of its transactions.
+fn errors_of(response: &mut RangeResponse) -> impl Iterator<Item = &mut Error> {
+    let (own, outcomes): (_, &mut [PartOutcome]) = match &mut response.body {
+        Some(range_response::Body::Error(error)) => (Some(error), &mut []),
+        Some(range_response::Body::Outcomes(part)) => (None, &mut part.outcomes[..]),
+        _ => (None, &mut []),
+    };
+    own.into_iter().chain(outcomes.iter_mut().filter_map(|outcome| match &mut outcome.kind {
+        Some(part_outcome::Kind::Error(error)) => Some(&mut **error),
+        _ => None,
+    }))
 }
 
 /// What all operations of one stream use.
@@ -188,17 +219,11 @@ struct Running {
 }
 
 impl Running {
-    /// Adds other completed operations to `first`, up to the limits of one message. Returns all responses, their memory
-    /// budget, and the operations to start once they were sent.
-    async fn collect(
-        &mut self,
-        first: Completed,
-    ) -> (Vec<RangeResponse>, Option<BytesHeld>, Vec<Operation>) {
-        let mut bytes = bytes_of(&first.responses);
-        let (mut responses, mut rest) = (first.responses, first.rest);
-        let mut held = first.held;
+    /// Adds other completed operations to `all`, up to the limits of one message.
+    async fn collect(&mut self, mut all: Completed) -> Completed {
+        let mut bytes = bytes_of(&all.responses);
         let mut has_paused = false;
-        while responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
+        while all.responses.len() < RESPONSES_MAX && bytes < RANGE_RESPONSES_BYTES_MAX {
             let Some(Some(more)) = self.operations.next().now_or_never() else {
                 // Entries of several ranges are often committed by one message.
                 if has_paused || self.operations.is_empty() {
@@ -209,16 +234,11 @@ impl Running {
                 continue;
             };
             bytes += bytes_of(&more.responses);
-            responses.extend(more.responses);
-            rest.extend(more.rest);
-            match (&mut held, more.held) {
-                (Some(held), Some(more)) => held.absorb(more),
-                (held, more) => *held = held.take().or(more),
-            }
+            all.absorb(more);
         }
-        self.unanswered -= responses.len();
-        self.admission.finish(&responses);
-        (responses, held, rest)
+        self.unanswered -= all.responses.iter().filter(|response| is_last(response)).count();
+        self.admission.finish(&all.responses);
+        all
     }
 }
 
@@ -321,10 +341,10 @@ pub async fn serve(
                 dispatch::resume(verdicts, &mut running)
             }
             Some(first) = running.operations.next(), if !running.operations.is_empty() => {
-                let (mut responses, held, rest) = running.collect(first).await;
+                let Completed { mut responses, held, rest } = running.collect(first).await;
                 let mut is_cut_off = None;
                 for response in &mut responses {
-                    if let Some(range_response::Body::Error(error)) = &mut response.body {
+                    for error in errors_of(response) {
                         requests.note_error(error);
                         // A timeout alone does not tell a missing quorum from overload.
                         if matches!(error.code(), Code::Indeterminate | Code::Unavailable)
@@ -407,11 +427,15 @@ fn start(
     if !message.requests.iter().all(is_background) {
         store.note_foreground();
     }
+    let of_ops = |transact: &Transact| {
+        transact.batch.as_ref().map_or(0, |batch| batch.ops.len()) * TRANSACTION_OP_BYTES
+    };
     let of_parts = message.requests.iter().map(|request| match &request.body {
         Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len() * NUMBER_BYTES,
         Some(range_request::Body::ReadMany(read)) => read.keys.len() * NUMBER_BYTES,
-        Some(range_request::Body::Transact(transact)) => {
-            transact.batch.as_ref().map_or(0, |batch| batch.ops.len()) * TRANSACTION_OP_BYTES
+        Some(range_request::Body::Transact(transact)) => of_ops(transact),
+        Some(range_request::Body::TransactPart(part)) => {
+            part.transactions.iter().map(|one| OPERATION_BYTES + of_ops(one)).sum::<usize>()
         }
         _ => 0,
     });

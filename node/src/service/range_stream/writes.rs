@@ -1,11 +1,11 @@
 //! The operations of writes and transactions.
 
 use super::{Completed, Context, Operation, Served, joined, response, spawned};
+use crate::grouped_writes::{GroupedWrites, WriteGrouper, fits_group, rounded_ms};
 use crate::service::convert::{write_body, write_result};
-use crate::service::grouped_writes::{GroupedWrites, Member, WriteGrouper};
 use crate::service::request_times::add_times;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use isotherm_proto::internal::{RangeResponse, range_response};
 use isotherm_rangestore::{
     HeldRequests, Op, Progress, RangeError, Stage, StageTimer, WriteOutcome, WriteRequest,
@@ -13,8 +13,91 @@ use isotherm_rangestore::{
 use isotherm_task::AbortOnDropHandle;
 use isotherm_txn::Transaction;
 use isotherm_types::RangeId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// The request that a write is for.
+struct Member {
+    id: u64,
+    /// The transaction of which the write is the only step.
+    transaction: Option<Transaction>,
+}
+
+/// Transactions with one primary range that a coordinator runs together.
+struct Coordinated {
+    primary: (RangeId, u64),
+    ids: Vec<u64>,
+    transactions: Vec<Transaction>,
+    /// The shortest timeout of their requests.
+    timeout: Duration,
+}
+
+impl Coordinated {
+    fn alone(
+        id: u64,
+        primary: (RangeId, u64),
+        transaction: Transaction,
+        timeout: Duration,
+    ) -> Self {
+        Self { primary, ids: vec![id], transactions: vec![transaction], timeout }
+    }
+}
+
+/// The small writes and the transactions of one message, or of one part.
+#[derive(Default)]
+pub(super) struct Writes {
+    groups: WriteGrouper<Member>,
+    /// By primary range and rounded timeout.
+    coordinated: BTreeMap<((RangeId, u64), u128), Coordinated>,
+}
+
+impl Writes {
+    /// Adds a write that [`fits_group`].
+    pub fn add(&mut self, id: u64, range: (RangeId, u64), write: WriteRequest, timeout: Duration) {
+        self.groups.add(Member { id, transaction: None }, range, write, timeout);
+    }
+
+    /// Adds a transaction whose first key is in `primary`. One that can be in no group gets an operation instead.
+    pub fn transact(
+        &mut self,
+        context: &Context,
+        id: u64,
+        primary: (RangeId, u64),
+        transaction: Transaction,
+        timeout: Duration,
+    ) -> Option<Operation> {
+        let may_be_large = transaction.ops.iter().any(Op::may_return_value);
+        let Served { store, transactions, .. } = &*context.stream;
+        let operation = if transactions.needs_no_coordinator(store, primary, &transaction) {
+            let write = WriteRequest::step(transaction.lone_commit());
+            let member = Member { id, transaction: Some(transaction) };
+            if fits_group(&write) {
+                self.groups.add(member, primary, write, timeout);
+                return None;
+            }
+            write_grouped(context.clone(), GroupedWrites::alone(member, primary, write, timeout))
+        } else if may_be_large {
+            coordinate(context.clone(), Coordinated::alone(id, primary, transaction, timeout))
+        } else {
+            let new =
+                || Coordinated { primary, ids: Vec::new(), transactions: Vec::new(), timeout };
+            let group = self.coordinated.entry((primary, rounded_ms(timeout))).or_insert_with(new);
+            group.ids.push(id);
+            group.transactions.push(transaction);
+            group.timeout = timeout.min(group.timeout);
+            return None;
+        };
+        Some(if may_be_large { spawned(id, operation).boxed() } else { operation })
+    }
+
+    /// The operations of all that was added.
+    pub fn finish(self, context: &Context) -> impl Iterator<Item = Operation> {
+        let groups = self.groups.finish().map(move |group| write_grouped(context.clone(), group));
+        let coordinated = self.coordinated.into_values();
+        groups.chain(coordinated.map(move |group| coordinate(context.clone(), group)))
+    }
+}
 
 fn held_writes(writes: &[WriteRequest]) -> HeldRequests {
     let bytes = writes.iter().map(WriteRequest::size_bytes).sum();
@@ -84,7 +167,7 @@ struct Begun {
 }
 
 /// The operation of a group of writes.
-pub(super) fn write_grouped(context: Context, group: GroupedWrites) -> Operation {
+fn write_grouped(context: Context, group: GroupedWrites<Member>) -> Operation {
     let GroupedWrites { range, version, members, writes, timeout, .. } = group;
     let begun = Begun { range: (range, version), at: Instant::now(), timeout };
     async move {
@@ -127,10 +210,12 @@ fn respond(
     let (context, timeout) = (context.clone(), begun.timeout.saturating_sub(time));
     let operation = async move {
         let Served { store, transactions, .. } = &*context.stream;
-        let body = match transactions.transact(store, begun.range, transaction, timeout).await {
+        let outcomes = transactions.begin(store, begun.range, vec![transaction], timeout).await;
+        let outcome = OptionFuture::from(outcomes.ok().and_then(|mut all| all.pop()));
+        let body = match outcome.await {
             // The transaction is committed, and every other error would deny that.
-            range_response::Body::Error(_) => Err(RangeError::ResultPending),
-            body => Ok(body),
+            None | Some(range_response::Body::Error(_)) => Err(RangeError::ResultPending),
+            Some(body) => Ok(body),
         };
         context.account(id, body, RangeError::Indeterminate)
     };
@@ -156,33 +241,29 @@ fn waiting_write(
     joined(id, AbortOnDropHandle::new(isotherm_task::spawn(done))).boxed()
 }
 
-/// The operation of a transaction whose first key is in `primary`. A small one within that range is added to `writes` instead.
-pub(super) fn transact(
-    context: &Context,
-    id: u64,
-    primary: (RangeId, u64),
-    transaction: Transaction,
-    timeout: Duration,
-    writes: &mut WriteGrouper,
-) -> Option<Operation> {
-    let may_be_large = transaction.ops.iter().any(Op::may_return_value);
-    let Served { store, transactions, .. } = &*context.stream;
-    let operation = if transactions.needs_no_coordinator(store, primary, &transaction) {
-        let write = WriteRequest::step(transaction.lone_commit());
-        let member = Member { id, transaction: Some(transaction) };
-        if WriteGrouper::accepts(&write) {
-            writes.add(member, primary, write, timeout);
-            return None;
-        }
-        write_grouped(context.clone(), GroupedWrites::alone(member, primary, write, timeout))
-    } else {
-        let context = context.clone();
-        let coordinated = async move {
-            let Served { store, transactions, .. } = &*context.stream;
-            let body = transactions.transact(store, primary, transaction, timeout).await;
-            context.account(id, Ok(body), RangeError::Indeterminate)
+/// The operation of transactions that need a coordinator. Each responds when it ends, whatever the others wait for.
+fn coordinate(context: Context, group: Coordinated) -> Operation {
+    let Coordinated { primary, ids, transactions, timeout } = group;
+    async move {
+        let Served { store, transactions: coordinator, .. } = &*context.stream;
+        let outcomes = match coordinator.begin(store, primary, transactions, timeout).await {
+            Ok(outcomes) => outcomes,
+            Err(error) => {
+                let refused = ids.into_iter().map(|id| response(id, Err(error.clone())));
+                return context.account_all(refused.collect(), &RangeError::Indeterminate);
+            }
         };
-        coordinated.boxed()
-    };
-    Some(if may_be_large { spawned(id, operation).boxed() } else { operation })
+        let mut rest: Vec<Operation> = Vec::with_capacity(ids.len());
+        for (id, outcome) in ids.into_iter().zip(outcomes) {
+            let context = context.clone();
+            let done = move |body| context.account(id, Ok(body), RangeError::Indeterminate);
+            rest.push(outcome.map(done).boxed());
+        }
+        // A large response has to be accounted for as soon as it exists, and only a lone transaction can have one.
+        if rest.len() == 1 {
+            return rest.remove(0).await;
+        }
+        Completed { responses: Vec::new(), held: None, rest }
+    }
+    .boxed()
 }

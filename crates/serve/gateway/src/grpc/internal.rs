@@ -20,6 +20,10 @@ fn access_of(op: &internal::WriteOp) -> Access {
     }
 }
 
+fn use_of(op: &internal::WriteOp) -> (Access, KeyRange) {
+    (access_of(op), KeyRange::point(&op.key))
+}
+
 impl UsesData for internal::AggregateRequest {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         self.parts.iter().map(|part| read_of(part.span.as_ref())).collect()
@@ -49,13 +53,21 @@ impl UsesData for internal::RangeRequest {
             Some(Body::Transact(transact)) => {
                 transact.batch.as_ref().map_or(&[][..], |batch| &batch.ops)
             }
+            Some(Body::TransactPart(part)) => {
+                let batches = part.transactions.iter().filter_map(|one| one.batch.as_ref());
+                let uses = Vec::from_iter(batches.flat_map(|batch| &batch.ops).map(use_of));
+                if !uses.is_empty() {
+                    return uses;
+                }
+                &[]
+            }
             // The node refuses these from every sender but another node.
             Some(Body::Step(_) | Body::Reserve(_) | Body::Scripts(_)) => &[],
             Some(Body::ReadMany(_)) | None => &[],
         };
         match ops {
             [] => vec![(Access::Write, KeyRange::all())],
-            ops => ops.iter().map(|op| (access_of(op), KeyRange::point(&op.key))).collect(),
+            ops => ops.iter().map(use_of).collect(),
         }
     }
 }
@@ -76,11 +88,12 @@ mod tests {
         let ops = [("a", Kind::CheckWrittenAt(1)), ("b", Kind::Add(internal::Add::default()))]
             .map(|(key, kind)| internal::WriteOp { key: key.into(), kind: Some(kind) });
         let batch = Some(internal::WriteBatch { ops: ops.into(), ..Default::default() });
-        let body = Some(Body::Transact(internal::Transact { batch, skip_results: false }));
-        let uses = internal::RangeRequest { body, ..Default::default() }.uses();
-        assert_eq!(
-            uses,
-            [(Access::Read, KeyRange::point(b"a")), (Access::Write, KeyRange::point(b"b"))]
-        );
+        let one = internal::Transact { batch, skip_results: false };
+        let uses = |body| internal::RangeRequest { body: Some(body), ..Default::default() }.uses();
+        let expected =
+            vec![(Access::Read, KeyRange::point(b"a")), (Access::Write, KeyRange::point(b"b"))];
+        assert_eq!(uses(Body::Transact(one.clone())), expected);
+        let part = internal::TransactPart { transactions: vec![one.clone(), one] };
+        assert_eq!(uses(Body::TransactPart(part)), [expected.clone(), expected].concat());
     }
 }

@@ -70,7 +70,8 @@ const PARAMETERS: List = List::new(&[2], VALUE_BYTES, |count| {
     check_parameters(count, 0).map_err(|why| GatewayError::Statement(why.into()).into())
 });
 
-/// The requests of a stream; the operations of their writes, numbered writes and transactions; their numbers; their keys.
+/// The requests of a stream; the operations of their writes, numbered writes and transactions; their numbers; their keys;
+/// the transactions of their parts, and the operations of those.
 const OF_STREAM: &[List] = &[
     List::routed(&[1], ROUTED_REQUEST_BYTES),
     List::routed(&[1, 6, 6], ROUTED_OP_BYTES),
@@ -78,6 +79,8 @@ const OF_STREAM: &[List] = &[
     List::routed(&[1, 10, 1, 6], ROUTED_OP_BYTES),
     List { is_packed: true, ..List::routed(&[1, 8, 2], 2 * size_of::<u32>()) },
     List::routed(&[1, 12, 1], VALUE_BYTES),
+    List::routed(&[1, 24, 1], ROUTED_OP_BYTES),
+    List::routed(&[1, 24, 1, 1, 6], ROUTED_OP_BYTES),
 ];
 const PARTS: List = List::routed(&[3], ROUTED_OP_BYTES);
 const SPLIT_KEYS: List = List::routed(&[3], VALUE_BYTES);

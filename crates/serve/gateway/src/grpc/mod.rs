@@ -16,6 +16,7 @@ mod refusal;
 mod routed;
 #[cfg(test)]
 mod size_tests;
+mod slices;
 mod throttle;
 mod transact;
 mod transact_many;

@@ -146,14 +146,17 @@ mod tests {
         assert!(is_passed(256, reads(READ_KEYS_MAX)));
         assert!(is_passed(1, numbered(BATCH_OPS_MAX, BATCH_OPS_MAX)));
         let transact = pb::Transact { batch: Some(batch(200_000)), skip_results: false };
+        let part = |transactions| Some(Kind::TransactPart(pb::TransactPart { transactions }));
         let floods = [
+            part(vec![transact.clone()]),
+            part(vec![pb::Transact::default(); 200_000]),
             Some(Kind::Write(batch(200_000))),
             Some(Kind::Transact(transact)),
             numbered(200_000, 0),
             numbered(0, 2_500_000),
             reads(600_000),
         ];
-        assert_eq!(floods.map(|body| is_passed(1, body)), [false; 5]);
+        assert_eq!(floods.map(|body| is_passed(1, body)), [false; 7]);
         assert!(!is_passed(20_000, None));
     }
 }

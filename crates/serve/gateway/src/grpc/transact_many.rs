@@ -1,23 +1,23 @@
-//! Requests with many independent transactions. Each is authorized, admitted and retried as if it had come alone.
+//! Requests with many independent transactions. Each is authorized, and has its outcome, as if it had come alone.
 
 use super::admission::AdmittedCall;
 use super::call::authorize_converted;
 use super::deadline;
 use super::lists::{OP_BYTES, TRANSACTION_BYTES};
 use super::refusal::{failure_of, invalid, refused};
+use super::slices::{Member, Outcome, slices};
 use super::throttle::Ending;
 use super::transact::{self, ResponseBudget};
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::memory::CallMemory;
-use crate::request::{Now, Transact};
+use crate::request::Now;
 use crate::responses::{ResponseSender, StreamLimits, response_channel};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
-use isotherm_client::{Action, Concurrent, check_transactions, has_met_overload, with_caller};
-use isotherm_memory::Pool;
+use isotherm_client::{Action, Concurrent, check_transactions};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::transact_outcome::Kind;
 use isotherm_transport::Principal;
@@ -26,29 +26,21 @@ use parking_lot::Mutex;
 use prost::Message;
 use std::collections::VecDeque;
 use std::future::pending;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::sync::mpsc;
 use tonic::{Request, Status};
 
 /// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
 const MESSAGE_BYTES: usize = 256 << 10;
 /// The transactions of a request up to this size share its message, whose memory is freed only when the call ends.
 const SHARED_BYTES_MAX: usize = 256 << 10;
-/// The transactions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
-const WINDOW_DIVISOR: usize = 8;
-/// A transaction that runs for longer may be waiting for a key or a range, so it leaves the window to others.
-const WINDOW_TIME: Duration = Duration::from_millis(500);
 
 pub(super) type Outcomes = BoxStream<'static, Result<pb::TransactEachResponse, Status>>;
-type Checked = Result<Authorized<Transact>, Status>;
 
 /// A request within the limits, whose memory is taken.
 pub(super) struct Transactions {
-    /// Each with its deadline.
-    all: Vec<(Checked, Option<Instant>)>,
+    all: Vec<Member>,
     /// The memory that each frees when it ends.
     charges: Vec<usize>,
     admission: AdmittedCall,
@@ -69,47 +61,38 @@ impl Transactions {
         }
         let mut charges = Vec::with_capacity(transactions.len());
         let converted = Vec::from_iter(transactions.into_iter().map(|mut one| {
-            let mut charge = TRANSACTION_BYTES + one.operations.len() * OP_BYTES;
+            // Half of what an operation takes is for its result.
+            let mut kept_bytes = one.operations.len() * OP_BYTES / 2;
+            charges.push(TRANSACTION_BYTES + kept_bytes);
             if is_large {
                 // Its keys and values are slices of the whole message, which the last transaction would keep alive.
                 let own = Bytes::from(one.encode_to_vec());
-                charge += own.len();
+                kept_bytes += own.len();
                 one = pb::TransactRequest::decode(own).unwrap_or(one);
             }
-            charges.push(charge);
             let limit =
                 one.timeout_ms.map(|ms| deadline::without_margin(Duration::from_millis(ms.into())));
             let deadline =
                 limit.map(|limit| now + limit).into_iter().chain(admission.deadline).min();
-            (transact::request(one), deadline)
+            (transact::request(one), deadline, kept_bytes)
         }));
-        let actions = converted.iter().flat_map(|(one, _)| one).flat_map(|one| &one.actions);
+        let actions = converted.iter().flat_map(|(one, ..)| one).flat_map(|one| &one.actions);
         // The transactions and operations were counted before they were decoded.
         check_transactions(0, 0, actions.map(Action::size_bytes).sum())
             .map_err(GatewayError::from)?;
-        let all = converted
-            .into_iter()
-            .map(|(one, deadline)| (authorize_converted(one, &sender), deadline));
+        let all =
+            converted.into_iter().zip(&charges).map(|((one, deadline, kept_bytes), charge)| {
+                let request = authorize_converted(one, &sender);
+                Member { request, deadline, bytes: charge + kept_bytes, kept_bytes }
+            });
         Ok(Self { all: all.collect(), charges, admission })
     }
 
     fn begin(self, gateway: &Gateway) -> Running<'_> {
         let Self { all, charges, admission } = self;
-        let window_bytes = (gateway.memory_plan().bytes(Pool::Requests) / WINDOW_DIVISOR).max(1);
-        let needs_window = charges.iter().sum::<usize>() > window_bytes;
-        let window = needs_window.then(|| Arc::new(Semaphore::new(window_bytes)));
-        let work =
-            Concurrent::from_iter(all.into_iter().zip(&charges).map(|((one, deadline), bytes)| {
-                let work =
-                    with_caller(admission.origin.clone(), deadline, outcome(gateway, one)).boxed();
-                match window.clone() {
-                    Some(window) => {
-                        in_window(window, window_bytes.min(*bytes), deadline, work).boxed()
-                    }
-                    None => work,
-                }
-            }));
-        Running { work, admission, charges, ended: 0, overloaded: 0 }
+        let (sender, outcomes) = mpsc::unbounded_channel();
+        let work = slices(gateway, &admission, all, &sender);
+        Running { work, outcomes, admission, charges, ended: 0, overloaded: 0 }
     }
 
     pub async fn run(self, gateway: &Gateway) -> pb::TransactManyResponse {
@@ -138,24 +121,6 @@ impl Transactions {
     }
 }
 
-/// Begins `work` when `window` has permits for its `bytes`, or else after half of the time until `deadline`.
-async fn in_window<T>(
-    window: Arc<Semaphore>,
-    bytes: usize,
-    deadline: Option<Instant>,
-    work: impl Future<Output = T>,
-) -> T {
-    let patience =
-        deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()) / 2);
-    let permits = timeout(patience, window.acquire_many(bytes as u32)).await;
-    let mut work = pin!(work);
-    if let Ok(done) = timeout(WINDOW_TIME, &mut work).await {
-        return done;
-    }
-    drop(permits);
-    work.await
-}
-
 /// Approximate memory of an outcome.
 fn memory_of(outcome: &pb::TransactOutcome) -> usize {
     let results = match &outcome.kind {
@@ -176,8 +141,9 @@ fn outcome_channel(
 
 /// Dropping it ends the transactions that are left, which may still take effect.
 struct Running<'a> {
-    /// With each outcome, whether overload has caused it.
-    work: Concurrent<'a, (pb::TransactOutcome, bool)>,
+    work: Concurrent<'a, ()>,
+    /// Gets the outcomes from `work`, which goes on only when they are taken.
+    outcomes: mpsc::UnboundedReceiver<Outcome>,
     admission: AdmittedCall,
     charges: Vec<usize>,
     ended: usize,
@@ -195,7 +161,18 @@ struct Ended {
 
 impl Running<'_> {
     async fn next(&mut self) -> Option<Ended> {
-        let (at, (outcome, is_overloaded)) = self.work.next().await?;
+        let Outcome { at, outcome, is_overloaded } = loop {
+            if let Ok(known) = self.outcomes.try_recv() {
+                break known;
+            }
+            tokio::select! {
+                biased;
+                Some(known) = self.outcomes.recv() => break known,
+                slice = self.work.next() => if slice.is_none() && self.outcomes.is_empty() {
+                    return None;
+                },
+            }
+        };
         self.overloaded += usize::from(is_overloaded);
         self.ended += 1;
         let charge = self.charges[at];
@@ -291,18 +268,6 @@ impl Unsent {
     }
 }
 
-async fn outcome(gateway: &Gateway, request: Checked) -> (pb::TransactOutcome, bool) {
-    let response = async {
-        let request = request?;
-        let skip_results = request.get().skip_results;
-        transact::response(gateway.transact(request).await?, skip_results)
-    };
-    let response = response.await;
-    let is_overloaded = response.is_err() && has_met_overload();
-    let kind = response.map_or_else(|status| Kind::Failure(failure_of(&status)), Kind::Response);
-    (pb::TransactOutcome { kind: Some(kind) }, is_overloaded)
-}
-
 fn bound(outcome: &mut pb::TransactOutcome, budget: &mut ResponseBudget) {
     match &mut outcome.kind {
         Some(Kind::Response(response)) => {
@@ -324,7 +289,6 @@ fn bound(outcome: &mut pb::TransactOutcome, budget: &mut ResponseBudget) {
 mod tests {
     use super::*;
     use crate::memory::RequestMemory;
-    use futures::future::ready;
     use isotherm_proto::v1::transact_result;
     use isotherm_types::limits::{
         KEY_BYTES_MAX, OUTCOMES_BYTES_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX,
@@ -347,26 +311,20 @@ mod tests {
             let (memory, throttle) = (Arc::new(Mutex::new(memory)), Arc::default());
             let admission =
                 AdmittedCall { memory, origin: Default::default(), deadline: None, throttle };
-            let ends =
-                (0..10).map(|at| ready((pb::TransactOutcome::default(), at < overloaded)).boxed());
-            let (work, throttle) = (ends.collect(), admission.throttle.clone());
+            let (sender, outcomes) = mpsc::unbounded_channel();
+            for at in 0..10 {
+                let (outcome, is_overloaded) = (Default::default(), at < overloaded);
+                assert!(sender.send(Outcome { at, outcome, is_overloaded }).is_ok());
+            }
+            let (work, throttle) = (std::iter::empty().collect(), admission.throttle.clone());
+            let charges = vec![0; 10];
             let mut running =
-                Running { work, admission, charges: vec![0; 10], ended: 0, overloaded: 0 };
+                Running { work, outcomes, admission, charges, ended: 0, overloaded: 0 };
             while running.next().await.is_some() {}
             let now = Instant::now();
             drop(running);
             assert_eq!((0..10).filter(|_| throttle.allows(0, now)).count(), expected);
         }
-    }
-
-    #[tokio::test]
-    async fn transaction_that_is_stuck_leaves_the_window_to_the_next() {
-        let window = Arc::new(Semaphore::new(10));
-        let mut stuck = in_window(window.clone(), 10, None, pending::<()>()).boxed();
-        let mut next = in_window(window, 10, None, ready(())).boxed();
-        assert!((&mut stuck).now_or_never().is_none() && (&mut next).now_or_never().is_none());
-        let both = futures::future::select(stuck, next);
-        assert!(timeout(Duration::from_secs(60), both).await.is_ok());
     }
 
     #[test]

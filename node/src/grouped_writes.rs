@@ -1,7 +1,7 @@
-//! Groups the small writes of one message, so that a group needs one future, one timer and one channel.
+//! Groups the small writes that came together, so that a group needs one future, one timer and one channel.
 
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_rangestore::WriteRequest;
-use isotherm_txn::Transaction;
 use isotherm_types::RangeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,25 +13,12 @@ const WRITE_BYTES_MAX: usize = 2 << 10;
 /// Most keys of a step in a group. Each counts as a write.
 const STEP_KEYS_MAX: usize = 8;
 
-/// The request that a write is for.
-pub(super) struct Member {
-    pub id: u64,
-    /// The transaction of which the write is the only step.
-    pub transaction: Option<Transaction>,
-}
-
-impl From<u64> for Member {
-    fn from(id: u64) -> Self {
-        Self { id, transaction: None }
-    }
-}
-
-/// Writes to one version of a range.
-pub(super) struct GroupedWrites {
+/// Writes to one version of a range. An `M` says what a write is for.
+pub struct GroupedWrites<M> {
     pub range: RangeId,
     pub version: u64,
     /// One for each write.
-    pub members: Vec<Member>,
+    pub members: Vec<M>,
     pub writes: Vec<WriteRequest>,
     /// The shortest timeout of the requests.
     pub timeout: Duration,
@@ -39,10 +26,10 @@ pub(super) struct GroupedWrites {
     keys: usize,
 }
 
-impl GroupedWrites {
+impl<M> GroupedWrites<M> {
     /// A group for a write that can be in no other.
     pub fn alone(
-        member: Member,
+        member: M,
         (range, version): (RangeId, u64),
         write: WriteRequest,
         timeout: Duration,
@@ -51,38 +38,45 @@ impl GroupedWrites {
     }
 }
 
-/// What the writes of a group have in common: range, version, rounded timeout, and whether a nearly full disk accepts them.
-type Common = (RangeId, u64, u128, bool);
+/// What the writes of a group have in common: range, version, rounded timeout, whether a nearly full disk accepts them, and whether
+/// they are Resolves, which need no disk space and can wait for another entry.
+type Common = (RangeId, u64, u128, bool, bool);
 
-/// The groups of one message.
-#[derive(Default)]
-pub(super) struct WriteGrouper {
-    full: Vec<GroupedWrites>,
-    open: BTreeMap<Common, GroupedWrites>,
+/// The groups of writes that came together.
+pub struct WriteGrouper<M> {
+    full: Vec<GroupedWrites<M>>,
+    open: BTreeMap<Common, GroupedWrites<M>>,
 }
 
-impl WriteGrouper {
-    /// Whether `write` and its response are small enough for a group.
-    pub fn accepts(write: &WriteRequest) -> bool {
-        let is_simple = match write.as_step() {
-            Some(step) => {
-                step.keys().len() <= STEP_KEYS_MAX
-                    && !step.ops().iter().any(|op| op.op.may_return_value())
-            }
-            None => matches!(&write.ops[..], [op] if !op.write.may_return_value()),
-        };
-        is_simple && write.size_bytes() <= WRITE_BYTES_MAX
+impl<M> Default for WriteGrouper<M> {
+    fn default() -> Self {
+        Self { full: Vec::new(), open: BTreeMap::new() }
     }
+}
 
-    /// Adds the write of `member`.
+/// Whether `write` and its response are small enough for a group.
+pub fn fits_group(write: &WriteRequest) -> bool {
+    let is_simple = match write.as_step() {
+        Some(step) => {
+            step.keys().len() <= STEP_KEYS_MAX
+                && !step.ops().iter().any(|op| op.op.may_return_value())
+        }
+        None => matches!(&write.ops[..], [op] if !op.write.may_return_value()),
+    };
+    is_simple && write.size_bytes() <= WRITE_BYTES_MAX
+}
+
+impl<M> WriteGrouper<M> {
+    /// Adds the write of `member`, which [`fits_group`].
     pub fn add(
         &mut self,
-        member: Member,
+        member: M,
         (range, version): (RangeId, u64),
         write: WriteRequest,
         timeout: Duration,
     ) {
-        let common = (range, version, rounded_ms(timeout), write.frees_disk_space());
+        let resolves = matches!(write.as_step(), Some(TxnStep::Resolve { .. }));
+        let common = (range, version, rounded_ms(timeout), write.frees_disk_space(), resolves);
         let new = || GroupedWrites {
             range,
             version,
@@ -103,13 +97,13 @@ impl WriteGrouper {
     }
 
     /// All groups.
-    pub fn finish(self) -> impl Iterator<Item = GroupedWrites> {
+    pub fn finish(self) -> impl Iterator<Item = GroupedWrites<M>> {
         self.full.into_iter().chain(self.open.into_values())
     }
 }
 
 /// Keeps the five highest bits, so that a write loses at most a sixteenth of its time to others in its group.
-fn rounded_ms(timeout: Duration) -> u128 {
+pub fn rounded_ms(timeout: Duration) -> u128 {
     let ms = timeout.as_millis().max(1);
     let dropped = ms.ilog2().saturating_sub(4);
     (ms >> dropped) << dropped
@@ -128,7 +122,7 @@ mod tests {
         let mut groups = WriteGrouper::default();
         let mut add = |range: u64, write: Write, ms: u64| {
             groups.add(
-                0.into(),
+                (),
                 (RangeId(range), 1),
                 WriteRequest::new(id, [write]),
                 Duration::from_millis(ms),
