@@ -285,7 +285,7 @@ proptest! {
                     "i64" | "f64" => (plain[0].1.to_vec(), ValueKind::String),
                     _ => (format!("{{\"a\":{a},\"b\":{b}}}").into_bytes(), ValueKind::String),
                 };
-                fold.push(b"k", &value, kind, None)?;
+                fold.push(b"k", &value, kind, None, Default::default())?;
                 fails |= Row { key: b"k", value: &value, kind }.add_to(&mut expected, &query).is_none();
             }
             let result = fold.pause();

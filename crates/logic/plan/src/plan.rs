@@ -135,10 +135,12 @@ impl Plan {
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
         let mut bytes = encode(self, Some(&(&self.checks, &self.joins)))?;
-        let is_newer = |expr: &Expr| matches!(expr, Expr::Call(op, _) if op.needs_third_format());
-        if self.reads_write_times() {
+        let uses = |is_new: fn(Op) -> bool| {
+            self.program.0.iter().any(|expr| matches!(expr, Expr::Call(op, _) if is_new(*op)))
+        };
+        if self.reads_write_times() || uses(Op::needs_fourth_format) {
             bytes[0] = FOURTH_FORMAT;
-        } else if self.program.0.iter().any(is_newer) {
+        } else if uses(Op::needs_third_format) {
             bytes[0] = THIRD_FORMAT;
         }
         check_size(&bytes, self.table_bytes()).map(|()| bytes)

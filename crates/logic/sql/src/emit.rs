@@ -339,6 +339,15 @@ impl<'g> Emitter<'g> {
             (Node::Aggregate(function, argument), Some(keys)) => {
                 Expr::Column(keys.len() + self.aggregates.insert_full((*function, *argument)).0)
             }
+            (Node::Grouping(key), Some(keys)) if graph.position(keys, *key).is_some() => {
+                Expr::Constant(0.into())
+            }
+            (Node::Grouping(_), _) => {
+                return refuse_as(
+                    SqlState::GROUPING_ERROR,
+                    "GROUPING takes expressions of GROUP BY, and cannot be in WHERE, ON or GROUP BY",
+                );
+            }
             (Node::Aggregate(..), None) => {
                 return refuse_as(
                     SqlState::GROUPING_ERROR,

@@ -1,13 +1,14 @@
 //! All expressions of a statement. Equal expressions share one node, and constant ones are folded at once.
 
 use crate::clock::TimeKind;
-use crate::kinds::scalar_of;
+use crate::kinds::{self, scalar_of};
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
 use crate::steps::{Checkpoint, StepCounter};
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::{Comparison, Extreme, Op, TextOrder, Texts, TimeOp};
+use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Conversion, Interval, Value};
 use isotherm_schema::ColumnType;
 use std::collections::{HashMap, HashSet};
@@ -57,6 +58,8 @@ pub(crate) struct Graph {
     folding_cost: usize,
     /// The text in the statement of each node that an error can name.
     pub labels: HashMap<NodeId, String>,
+    /// The nodes whose texts are JSON, as far as neither a type nor a declaration shows that.
+    pub json: HashSet<NodeId>,
     /// Counts all work of planning.
     pub steps: StepCounter,
 }
@@ -102,7 +105,7 @@ impl Graph {
         let below = || node.arguments().iter().map(|id| &self.traits[*id]);
         let sources = below().fold(0, |all, own| all | own.sources);
         let traits = Traits {
-            has_aggregate: matches!(node, Node::Aggregate(..))
+            has_aggregate: matches!(node, Node::Aggregate(..) | Node::Grouping(_))
                 || below().any(|own| own.has_aggregate),
             has_window: matches!(node, Node::Window(..)) || below().any(|own| own.has_window),
             origin: kind.map_or_else(|| self.origin_of(node), Origin::of_type),
@@ -144,7 +147,10 @@ impl Graph {
                 Origin::Bytes
             }
             Node::Call(Op::Extreme(_), all) => self.common_origin(all.iter().copied()),
-            Node::Call(Op::Trim { .. }, _) => Origin::Text,
+            Node::Call(Op::Trim { .. } | Op::Replace, _)
+            | Node::Aggregate(Function::Statistic(Statistic { measure: Measure::List, .. }), _) => {
+                Origin::Text
+            }
             Node::Call(op @ (Op::Case | Op::Coalesce), all) => self.common_origin(
                 (0..all.len()).filter(|at| is_result(*op, all, *at)).map(|at| all[at]),
             ),
@@ -422,6 +428,19 @@ impl Graph {
     /// Whether the node is a field, or a column of a subquery that can have the values of one.
     pub fn is_bare_field(&self, id: NodeId) -> bool {
         self.is_field(id) && self.node(id).is_leaf()
+    }
+
+    /// Whether the texts of a node are JSON.
+    pub fn is_json(&self, id: NodeId) -> bool {
+        let passes_on = |id| match self.node(id) {
+            _ if self.json.contains(&id) || self.stored_type(id).is_some() => false,
+            Node::Branch(..) | Node::Call(Op::Case | Op::Coalesce, _) => true,
+            _ => false,
+        };
+        let is_json = |id: NodeId| {
+            self.json.contains(&id) || self.stored_type(id).is_some_and(kinds::is_json)
+        };
+        self.find(&[id], |id| !passes_on(id)).into_iter().any(is_json)
     }
 
     pub fn is_time(&self, id: NodeId) -> bool {

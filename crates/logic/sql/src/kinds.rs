@@ -31,6 +31,10 @@ pub(crate) fn is_time(scalar: Scalar) -> bool {
     TIMES.contains(&scalar)
 }
 
+pub(crate) fn is_json(scalar: Scalar) -> bool {
+    scalar == Scalar::Json
+}
+
 pub(crate) fn is_text(scalar: Scalar) -> bool {
     matches!(scalar, Scalar::Text | Scalar::Varchar | Scalar::Bpchar | Scalar::Name | Scalar::Char)
 }
@@ -169,6 +173,7 @@ pub(crate) fn of_aggregate(function: Function, argument: Option<Type>) -> Type {
             }
         }
         F::Statistic(Statistic { measure: Measure::Continuous(_), .. }) => Scalar::Float8.into(),
+        F::Statistic(Statistic { measure: Measure::List, .. }) => Scalar::Text.into(),
         _ if function.sorts() => match argument.filter(|own| !is_text(own.scalar)) {
             Some(own) => Type { precision: None, ..own },
             None => Scalar::Text.into(),
@@ -212,6 +217,7 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
         Op::Length | Op::LengthChecked | Op::ArrayLength | Op::Nanoseconds => Scalar::Int4,
         Op::CastText | Op::Concat | Op::Lower | Op::Upper | Op::Substring => Scalar::Text,
         Op::SplitPart | Op::Trim { .. } | Op::KeyPart { .. } => Scalar::Text,
+        Op::SortKey(_) | Op::Replace | Op::ToJson => Scalar::Text,
         Op::Time(TimeOp::Format | TimeOp::LocalText) => Scalar::Text,
         Op::CastUuid => Scalar::Uuid,
         Op::Extract(_) | Op::Time(TimeOp::EpochOfDifference) => Scalar::Numeric,

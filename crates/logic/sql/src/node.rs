@@ -27,6 +27,8 @@ pub(crate) enum Node {
     Clocked(NodeId, TimeKind),
     Call(Op, Vec<NodeId>),
     Aggregate(Function, NodeId),
+    /// `GROUPING` of a key: 1 in the groups of `ROLLUP` that leave it out, and otherwise 0.
+    Grouping(NodeId),
     /// A column of the result of a stage.
     Column(SourceId, usize, Origin),
     /// The number of a row among the rows of a source that the coordinator keeps.
@@ -49,6 +51,7 @@ impl Node {
             Self::Spelling(one)
             | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
+            | Self::Grouping(one)
             | Self::In(_, one, _)
             | Self::Among(_, one, _) => std::slice::from_ref(one),
             _ => &[],
@@ -61,6 +64,7 @@ impl Node {
             Self::Spelling(one)
             | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
+            | Self::Grouping(one)
             | Self::In(_, one, _)
             | Self::Among(_, one, _) => std::slice::from_mut(one),
             _ => &mut [],

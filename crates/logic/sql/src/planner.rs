@@ -6,7 +6,7 @@ use crate::emit::{Emitter, Labels, NodeLocation};
 use crate::error::{Result, SqlError, refuse};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::layout::{JoinLayout, LookupJoin, Probed};
-use crate::stages::{Block, Scan, Source, Stages};
+use crate::stages::{Block, Scan, Stages, row_order};
 use crate::zones;
 use indexmap::IndexSet;
 use isotherm_plan::batch::Field;
@@ -102,7 +102,8 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: JoinLayout) -
         scan.keys.narrow(&stages.graph, &mut layout.conditions, &stages.namespace);
     }
     let condition = Condition::all(&layout.conditions, &mut stages.graph);
-    let in_key_order = stored.map(|source| (source, key_order(stages, source)));
+    let in_key_order =
+        stored.map(|source| (source, row_order(&mut stages.graph, &stages.sources, source)));
     let ties = ties(&mut stages.graph, block, in_key_order.as_ref());
     let first = block.order.first().copied().unwrap_or((ties[0], Direction::default()));
     let is_paged = in_key_order
@@ -181,15 +182,6 @@ fn emitter<'g>(stages: &'g Stages, layout: &JoinLayout) -> Emitter<'g> {
         rows.joined.push(Default::default());
     }
     rows
-}
-
-/// The sort keys that order the rows of a stored source as they are read.
-fn key_order(Stages { graph, sources, .. }: &mut Stages, source: SourceId) -> Vec<NodeId> {
-    let Source::Union(tables) = &sources[source] else { return vec![graph.add(Node::Key(source))] };
-    let each =
-        (0..).zip(tables).map(|(at, table)| (graph.literal(at), graph.add(Node::Key(*table))));
-    let (numbers, keys) = each.unzip();
-    [numbers, keys].map(|each| graph.add(Node::Branch(source, each))).into()
 }
 
 /// The sort keys that break the ties of `ORDER BY`. Every result has one order, whichever input is probed, so that a client

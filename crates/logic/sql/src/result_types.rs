@@ -115,6 +115,7 @@ impl Known<'_> {
                 other => other,
             },
             Node::Key(_) | Node::Spelling(_) => Scalar::Text,
+            Node::Grouping(_) => Scalar::Int8,
             Node::In(..) | Node::Among(..) => Scalar::Bool,
             Node::Clocked(inner, _) => return self.of(*inner),
             Node::Call(op, arguments) => return self.of_call(*op, arguments),
@@ -140,6 +141,9 @@ impl Known<'_> {
         match (function, self.of(argument)) {
             (F::Count | F::CountDistinct | F::CountSet | F::ApproxCountDistinct, _) => {
                 Some(Scalar::Int8.into())
+            }
+            (F::Statistic(Statistic { measure: Measure::List, .. }), _) => {
+                Some(Scalar::Text.into())
             }
             (_, own) if function.sorts() => own,
             (F::Sum | F::Statistic(Statistic { measure: Measure::Sum, .. }), Some(own)) => {
@@ -207,7 +211,7 @@ impl Known<'_> {
             Op::Like | Op::LikeEscaped(_) | Op::StartsWith | Op::KeyMatches => Scalar::Bool,
             Op::CastText | Op::CastUuid | Op::Concat | Op::Lower | Op::Upper => Scalar::Text,
             Op::Substring | Op::SplitPart | Op::Trim { .. } | Op::KeyPart { .. } => Scalar::Text,
-            Op::Time(TimeOp::Format) => Scalar::Text,
+            Op::Time(TimeOp::Format) | Op::SortKey(_) | Op::Replace | Op::ToJson => Scalar::Text,
             Op::OnlyJson => Scalar::Json,
             Op::CastDate | Op::OnlyDate => Scalar::Date,
             Op::Truncate(unit) => time(!matches!(unit, Hour | Minute | Second)),

@@ -2,7 +2,7 @@
 
 use crate::condition::Condition;
 use crate::error::{SqlError, excerpt};
-use crate::graph::{Graph, NodeId, SourceId, StageId};
+use crate::graph::{Graph, Node, NodeId, SourceId, StageId};
 use crate::span::Keys;
 use crate::warning::Warning;
 use indexmap::{IndexMap, IndexSet};
@@ -94,6 +94,19 @@ pub(crate) fn origins(list: &[Stage], stage: StageId, at: usize) -> Vec<NodeId> 
         }
         StageKind::Series { .. } => Vec::new(),
     }
+}
+
+/// The sort keys that order the rows of a source as they are read.
+pub(crate) fn row_order(graph: &mut Graph, sources: &[Source], source: SourceId) -> Vec<NodeId> {
+    let tables = match &sources[source] {
+        Source::Table(_) => return vec![graph.add(Node::Key(source))],
+        Source::Stage(_) => return vec![graph.add(Node::Position(source))],
+        Source::Union(tables) => tables,
+    };
+    let each =
+        (0..).zip(tables).map(|(at, table)| (graph.literal(at), graph.add(Node::Key(*table))));
+    let (numbers, keys) = each.unzip();
+    [numbers, keys].map(|each| graph.add(Node::Branch(source, each))).into()
 }
 
 /// The clauses of a `SELECT`, and of the subqueries that were merged into it.

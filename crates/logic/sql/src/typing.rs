@@ -90,6 +90,7 @@ impl Graph {
             )),
             Node::Call(op, _) => kinds::of_call(*op, first, last)?,
             Node::Aggregate(function, _) => kinds::of_aggregate(*function, first),
+            Node::Grouping(_) => Scalar::Int4.into(),
             Node::In(..) | Node::Among(..) => Scalar::Bool.into(),
             Node::Window(window, _) => {
                 use WindowFunction as F;

@@ -98,6 +98,7 @@ mod request_memory;
 mod retention;
 mod returning_follower;
 mod returning_nodes;
+mod searches;
 mod secure;
 mod service_manager;
 mod splits;

@@ -150,7 +150,7 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         }
         Op::ArrayLength => Some((Need::Array, first)),
         Op::ParseTime => Some((Need::Format, first)),
-        Op::Concat | Op::Like | Op::LikeEscaped(_) => None,
+        Op::Concat | Op::Like | Op::LikeEscaped(_) | Op::Replace | Op::ToJson => None,
         Op::OnlyNumber => Some((Need::Number, first)),
         Op::OnlyInteger => Some((Need::Integer, first)),
         Op::OnlyJson => Some((Need::Json, first)),

@@ -6,6 +6,7 @@ use super::pattern::Pattern;
 use super::text;
 use super::time_op::TimeOp;
 use crate::batch::array_length;
+use crate::value::tuple::Direction;
 use crate::value::{
     Exact, Interval, Rounding, TextKind, Time, TimeFormat, TimeUnit, Value, tuple, uuid,
 };
@@ -148,6 +149,12 @@ pub enum Op {
     /// Converts only an ISO time or date without an offset. It needs no format of plans, because only columns of cluster
     /// version 13 use it.
     OnlyLocalTime,
+    /// Bytes that sort as its argument does in this direction, also for null.
+    SortKey(Direction),
+    /// A text, a part of it, and what replaces each occurrence of that part.
+    Replace,
+    /// A value as JSON. Texts and times become strings.
+    ToJson,
 }
 
 impl Op {
@@ -169,6 +176,10 @@ impl Op {
                 | Self::KeyMatches
                 | Self::KeyPart { .. }
         )
+    }
+
+    pub(crate) fn needs_fourth_format(self) -> bool {
+        matches!(self, Self::SortKey(_) | Self::Replace | Self::ToJson)
     }
 
     /// Its operator, if it compares.
@@ -232,7 +243,7 @@ impl Op {
             | Self::KeyMatches
             | Self::Concat => count == 2,
             Self::Substring => matches!(count, 2 | 3),
-            Self::Within | Self::SplitPart => count == 3,
+            Self::Within | Self::SplitPart | Self::Replace => count == 3,
             _ => count == 1,
         }
     }
@@ -266,6 +277,11 @@ impl Op {
                 arguments.iter().find(|value| !value.is_null()).cloned().unwrap_or_else(null)
             }
             Self::Extreme(extreme) => extreme.apply(arguments),
+            Self::SortKey(direction) if arguments[0] != Value::Invalid => {
+                let mut key = Vec::new();
+                tuple::push_key(&arguments[0], direction, &mut key);
+                Value::Text(key.into())
+            }
             _ if arguments.iter().any(Value::is_null) => null(),
             _ => self.apply_to_values(arguments).unwrap_or(Value::Invalid),
         }
@@ -283,6 +299,12 @@ impl Op {
             (Self::Time(TimeOp::Format), [time, format]) => {
                 time.heap_bytes() + 10 * format.heap_bytes()
             }
+            (Self::Replace, [Value::Text(text), Value::Text(part), Value::Text(new)]) => {
+                let grown = text::replaced_bytes(text, part, new.len());
+                text.len() + grown.min(VALUE_BYTES_MAX)
+            }
+            // An escape makes up to six bytes of one.
+            (Self::ToJson, [value]) => 6 * value.heap_bytes(),
             (_, [Value::Text(a), Value::Text(b)]) if self.comparison().is_some() => {
                 a.len().min(b.len())
             }
@@ -303,6 +325,7 @@ impl Op {
             | Self::IsNull
             | Self::Case
             | Self::Coalesce
+            | Self::SortKey(_)
             | Self::Extreme(_) => Some(self.apply(arguments)),
             Self::Not => Some(Value::Bool(!arguments[0].to_bool()?)),
             Self::Compare(comparison)
@@ -376,6 +399,18 @@ impl Op {
                 (parts[0].len() + parts[1].len() <= VALUE_BYTES_MAX)
                     .then(|| Value::Text(parts.concat().into()))
             }
+            Self::Replace => {
+                let (whole, part, new) = (text(0)?, text(1)?, text(2)?);
+                (text::replaced_bytes(&whole, &part, new.len()) <= VALUE_BYTES_MAX)
+                    .then(|| Value::Text(text::replaced(&whole, &part, &new).into()))
+            }
+            Self::ToJson => match &arguments[0] {
+                Value::Bool(_) | Value::Number(_) => text(0).map(Value::Text),
+                _ => {
+                    let json = serde_json::to_vec(str::from_utf8(&text(0)?).ok()?).ok()?;
+                    (json.len() <= VALUE_BYTES_MAX).then(|| Value::Text(json.into()))
+                }
+            },
             Self::Ordinal => Some(arguments[0].ordinal()),
             Self::Nanoseconds => Some(u64::from(arguments[0].dropped_nanos()).into()),
             Self::ArrayLength => array_length(&text(0)?).map(Value::from),

@@ -29,6 +29,29 @@ pub(super) fn part(text: &[u8], separator: &[u8], number: i64) -> Range<usize> {
     usize::try_from(index).ok().and_then(|index| parts.nth(index)).unwrap_or(0..0)
 }
 
+/// Where `part` occurs in a text. An empty part occurs nowhere.
+fn occurrences<'t>(text: &'t [u8], part: &'t [u8]) -> impl Iterator<Item = usize> {
+    memmem::find_iter(text, part).take_while(|_| !part.is_empty())
+}
+
+/// The size of the result of [`replaced`].
+pub(super) fn replaced_bytes(text: &[u8], part: &[u8], new_bytes: usize) -> usize {
+    let count = occurrences(text, part).count();
+    (text.len() - count * part.len()).saturating_add(count.saturating_mul(new_bytes))
+}
+
+/// With `new` in place of each occurrence of `part`.
+pub(super) fn replaced(text: &[u8], part: &[u8], new: &[u8]) -> Vec<u8> {
+    let (mut out, mut start) = (Vec::with_capacity(text.len()), 0);
+    for at in occurrences(text, part) {
+        out.extend_from_slice(&text[start..at]);
+        out.extend_from_slice(new);
+        start = at + part.len();
+    }
+    out.extend_from_slice(&text[start..]);
+    out
+}
+
 /// Maps each character to one character, whatever its neighbours are.
 pub(super) fn with_case(text: &[u8], is_upper: bool) -> Vec<u8> {
     let mapped = |c: char| match is_upper {

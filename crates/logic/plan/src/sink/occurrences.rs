@@ -1,6 +1,7 @@
 //! All values of a group, and the aggregates that need them.
 
 use crate::value::{Exact, Value, tuple};
+use isotherm_types::limits::VALUE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -48,6 +49,8 @@ pub enum Measure {
     Discrete(Fraction),
     /// The same in the order of [ordinals](Value::ordinal).
     DiscreteTyped(Fraction),
+    /// Joins texts. Each value is a pair of a sort key and of a second pair: the separator before the text, and the text.
+    List,
 }
 
 /// An aggregate that needs all values of its group.
@@ -106,6 +109,24 @@ trait Sorted<'a>: DoubleEndedIterator<Item = (&'a [u8], u128)> + Clone {
         Some(near.plus(&distance.times(&Exact::new(rest as i128, places))))
     }
 
+    fn list(&self) -> Option<Value> {
+        let pair = |value: &Value| tuple::decode(&value.to_text()?, 2).ok();
+        let (mut list, mut is_first) = (Vec::new(), true);
+        for (value, count) in self.clone() {
+            let item = pair(&pair(&decoded(value)?)?[1])?;
+            let (separator, text) = (item[0].to_text()?, item[1].to_text()?);
+            // Items without a byte add nothing, however many they are.
+            for _ in 0..if separator.is_empty() && text.is_empty() { 1 } else { count } {
+                if !std::mem::take(&mut is_first) {
+                    list.extend_from_slice(&separator);
+                }
+                list.extend_from_slice(&text);
+                (list.len() <= VALUE_BYTES_MAX).then_some(())?;
+            }
+        }
+        Some(Value::Text(list.into()))
+    }
+
     fn sum_of(&self, term: fn(Exact) -> Exact) -> Option<Exact> {
         self.clone().try_fold(Exact::ZERO, |sum, (value, count)| {
             Some(sum.plus(&term(decoded(value)?.to_number()?).times(&Exact::new(count as i128, 0))))
@@ -140,6 +161,7 @@ impl Occurrences {
         let all = self.sorted(is_distinct);
         let (sum, count) = (|| all.sum_of(|number| number), || u64::try_from(all.total()).ok());
         match measure {
+            Measure::List => all.list(),
             Measure::Sum => sum().map(Value::Number),
             Measure::Mean => sum()?.divided_by(&count()?.into())?.in_range().map(Value::Number),
             Measure::Stddev => {

@@ -140,6 +140,8 @@ impl<'a> Binder<'a> {
             let (output, stage) = (block.outputs[0], self.stage_of(&name, &bound));
             let graph = &mut self.lowering.graph;
             let value = graph.add(Node::Scalar(stage, graph.origin(output)));
+            let is_json = graph.is_json(output);
+            graph.json.extend(is_json.then_some(value));
             let value = graph.with_type(value, graph.column_type(&[output]));
             self.lowering.subqueries.insert(*query, (stage, value));
         }
@@ -177,6 +179,8 @@ impl<'a> Binder<'a> {
         let column = |at| {
             let parts = Vec::from_iter(outputs.iter().map(|all| all[at]));
             let id = graph.add(Node::Column(source, at, graph.column_origin(&parts)));
+            let is_json = parts.iter().any(|id| graph.is_json(*id));
+            graph.json.extend(is_json.then_some(id));
             graph.with_type(id, graph.column_type(&parts))
         };
         Ok(Block::of(source, (0..outputs[0].len()).map(column).collect()))

@@ -2,6 +2,7 @@
 
 use super::binder::{Binder, Bound};
 use super::output_names::{SubqueryNames, output_name};
+use super::rollup::Groupings;
 use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature, unsupported};
 use crate::graph::NodeId;
 use crate::lower::{Alias, Lowering, is_called};
@@ -18,6 +19,7 @@ impl<'a> Binder<'a> {
     pub(super) fn clauses(&mut self, select: &Select<'a>, mut block: Block) -> Result<Bound> {
         let lowering = &mut self.lowering;
         lowering.names.windows = select.windows.into();
+        lowering.names.inputs = block.inputs.iter().map(|input| input.source).collect();
         block.offset = lowering.row_count(select.offset, "OFFSET")?.unwrap_or(0);
         block.limit = lowering.row_count(select.limit, "LIMIT")?;
         // Programs read such a result by names like `t.price`.
@@ -35,8 +37,9 @@ impl<'a> Binder<'a> {
         bound.block.conditions.extend(self.conditions(select.condition)?);
         self.lowering.aliases = aliases;
 
-        let keys = bound.group_and_order(select, &mut self.lowering)?;
-        self.group(select, &mut bound.block, keys)?;
+        let groupings = bound.group_and_order(select, &mut self.lowering)?;
+        self.group(select, &mut bound.block, groupings.keys().to_vec())?;
+        self.roll_up(select, &mut bound, &groupings)?;
         self.windows(select, &mut bound)?;
         bound.drop_duplicates(select, &self.lowering)?;
         self.distinct_on(select.distinct_on.len(), bound)
@@ -183,7 +186,7 @@ impl Bound {
         &mut self,
         select: &Select<'_>,
         lowering: &mut Lowering,
-    ) -> Result<Vec<NodeId>> {
+    ) -> Result<Groupings> {
         lowering.names.prefers_aliases = true;
         self.block.having = select.having.map(|having| lowering.condition(having)).transpose()?;
         let in_having = take(&mut lowering.names.preferred);
@@ -201,8 +204,18 @@ impl Bound {
         lowering
             .aliases
             .retain(|alias| !(lowering.graph.has_aggregate(alias.id) && alias.reads_own_name()));
-        let mut keys = Vec::new();
+        let mut groupings = Groupings::default();
         for term in &select.group_by {
+            if let Term::Expr(Expr::Rollup(levels)) = term {
+                let mut all = vec![Vec::new(); levels.len()];
+                for (ids, level) in all.iter_mut().zip(levels) {
+                    for key in level {
+                        ids.extend(self.term(&Term::Expr(key), lowering, "GROUP BY")?);
+                    }
+                }
+                groupings.roll_up(&all)?;
+                continue;
+            }
             let ids = self.term(term, lowering, "GROUP BY")?;
             let is_key = |id: &NodeId| {
                 !matches!(term, Term::All)
@@ -210,11 +223,13 @@ impl Bound {
                         || lowering.graph.has_window(*id)
                         || (lowering.graph.sources(*id) == 0 && !self.of_columns.contains(id)))
             };
-            keys.extend(ids.into_iter().filter(is_key));
+            groupings.extend(&Vec::from_iter(ids.into_iter().filter(is_key)));
         }
         let mut ambiguous = take(&mut lowering.names.preferred);
         // `HAVING` could mean a field only if the rows are grouped by it.
-        ambiguous.extend(in_having.into_iter().filter(|name| lowering.is_field_among(name, &keys)));
+        ambiguous.extend(
+            in_having.into_iter().filter(|name| lowering.is_field_among(name, groupings.keys())),
+        );
         for name in &ambiguous {
             lowering.hide_field(name);
         }
@@ -225,7 +240,7 @@ impl Bound {
                 .filter(|alias| !alias.yields_to_field)
                 .map(|alias| alias.name.clone()),
         );
-        Ok(keys)
+        Ok(groupings)
     }
 
     fn drop_duplicates(&mut self, select: &Select<'_>, lowering: &Lowering) -> Result<()> {
@@ -275,11 +290,9 @@ impl Bound {
         while let Expr::Nested(inner) = expr {
             expr = inner;
         }
-        if lowering.is_postgres()
-            && matches!(expr, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_))
-        {
+        if matches!(expr, Expr::Cube(_) | Expr::GroupingSets(_)) {
             return refuse_feature(
-                "ROLLUP, CUBE and GROUPING SETS are not supported: write a query for each grouping, with UNION ALL between them",
+                "CUBE and GROUPING SETS are not supported: write ROLLUP, or a query for each grouping, with UNION ALL between them",
             );
         }
         if let Expr::Identifier(name) = expr

@@ -10,6 +10,7 @@ mod distinct_on;
 mod from;
 mod generated;
 mod output_names;
+mod rollup;
 mod spans;
 mod union;
 mod windows;

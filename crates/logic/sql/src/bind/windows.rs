@@ -78,7 +78,7 @@ impl Binder<'_> {
 fn parts(graph: &Graph, roots: &[NodeId], keys: &[NodeId]) -> (IndexSet<NodeId>, Vec<NodeId>) {
     let is_part = |id| match graph.node(id) {
         Node::Constant(_) => false,
-        Node::Window(..) | Node::Aggregate(..) => true,
+        Node::Window(..) | Node::Aggregate(..) | Node::Grouping(_) => true,
         _ if graph.has_window(id) => false,
         node => node.is_leaf() || roots.contains(&id) || graph.position(keys, id).is_some(),
     };

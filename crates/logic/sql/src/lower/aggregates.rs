@@ -16,6 +16,8 @@ use sqlparser::ast::{Expr, OrderByExpr};
 pub(super) struct Modifiers<'a> {
     pub is_distinct: bool,
     pub within_group: &'a [OrderByExpr],
+    /// The `ORDER BY` between its parentheses.
+    pub order: &'a [OrderByExpr],
     pub filter: Option<&'a Expr>,
 }
 
@@ -25,8 +27,16 @@ impl Lowering {
         &mut self,
         name: &str,
         arguments: &[&Expr],
-        Modifiers { is_distinct, within_group, filter }: Modifiers<'_>,
+        modifiers: Modifiers<'_>,
     ) -> Result<Option<NodeId>> {
+        if let Some(list) = self.list(name, arguments, modifiers)? {
+            return Ok(Some(list));
+        }
+        let Modifiers { is_distinct, within_group, order, filter } = modifiers;
+        refuse_present(&[(
+            !order.is_empty(),
+            "ORDER BY within a function other than string_agg and json_agg",
+        )])?;
         let (arguments, descending) = match (name, arguments, within_group) {
             ("percentile_cont" | "percentile_disc", [fraction], [key]) => {
                 sort_key(key, self.is_postgres())
@@ -126,16 +136,26 @@ impl Lowering {
         is_number: bool,
         filter: Option<&Expr>,
     ) -> Result<NodeId> {
-        let (aliases, any_row) =
-            (std::mem::take(&mut self.aliases), self.graph.literal(Value::Bool(true)));
+        let label = argument.map_or_else(|| "*".to_owned(), ToString::to_string);
+        self.for_each_row(label, filter, |this| {
+            let any_row = this.graph.literal(Value::Bool(true));
+            let id = argument.map_or(Ok(any_row), |argument| this.expr(argument))?;
+            Ok(if is_number { this.graph.call(Op::ToNumber, &[id]) } else { id })
+        })
+    }
+
+    /// Calls `lower` with the names that the argument of an aggregate can use.
+    pub(super) fn for_each_row(
+        &mut self,
+        mut label: String,
+        filter: Option<&Expr>,
+        lower: impl FnOnce(&mut Self) -> Result<NodeId>,
+    ) -> Result<NodeId> {
+        let aliases = std::mem::take(&mut self.aliases);
         if self.is_windowed() {
             self.aliases.clone_from(&aliases);
         }
-        let mut id = argument.map_or(Ok(any_row), |argument| self.expr(argument))?;
-        if is_number {
-            id = self.graph.call(Op::ToNumber, &[id]);
-        }
-        let mut label = argument.map_or_else(|| "*".to_owned(), ToString::to_string);
+        let mut id = lower(self)?;
         if let Some(filter) = filter {
             let cases = [self.expr(filter)?, id, self.graph.literal(Value::Null)];
             id = self.graph.call(Op::Case, &cases);

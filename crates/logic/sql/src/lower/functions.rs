@@ -11,8 +11,8 @@ use isotherm_plan::similar::suggestion;
 use isotherm_plan::value::{Rounding, Time, Value};
 use isotherm_types::Timestamp;
 use sqlparser::ast::{
-    self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, TrimWhereField,
+    self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArgumentList, FunctionArguments, OrderByExpr, TrimWhereField,
 };
 
 /// How each function is called, for error messages.
@@ -40,6 +40,10 @@ pub(crate) const USAGE: &[&str] = &[
     "bool_or(condition)",
     "approx_count_distinct(x)",
     "approx_quantile(x, fraction)",
+    "string_agg(text, separator [ORDER BY …])",
+    "json_agg(x | table [ORDER BY …])",
+    "json_build_object('name', x, …)",
+    "grouping(key, …)",
     "coalesce(x, …)",
     "nullif(x, y)",
     "greatest(x, …)",
@@ -62,6 +66,7 @@ pub(crate) const USAGE: &[&str] = &[
     "array_length(array)",
     "substr(text, start [, length])",
     "split_part(text, separator, number)",
+    "replace(text, part, new)",
     "starts_with(text, prefix)",
     "strpos(text, part)",
     "left(text, count)",
@@ -106,18 +111,23 @@ fn unknown<T>(name: &str) -> Result<T> {
     )
 }
 
-/// The arguments, of which `count(*)` has none, and whether they follow `DISTINCT`.
-fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'a Expr>, bool)> {
+/// The arguments, of which `count(*)` has none, whether they follow `DISTINCT`, and the `ORDER BY` after them.
+fn arguments<'a>(
+    name: &str,
+    arguments: &'a FunctionArguments,
+) -> Result<(Vec<&'a Expr>, bool, &'a [OrderByExpr])> {
     let FunctionArgumentList { duplicate_treatment, args, clauses } = match arguments {
-        FunctionArguments::None => return Ok((Vec::new(), false)),
+        FunctionArguments::None => return Ok((Vec::new(), false, &[])),
         FunctionArguments::Subquery(_) => {
             return unsupported("a subquery without its own parentheses");
         }
         FunctionArguments::List(list) => list,
     };
-    if let Some(clause) = clauses.first() {
-        return unsupported(format_args!("{clause} within a function"));
-    }
+    let order = match &clauses[..] {
+        [] => &[][..],
+        [FunctionArgumentClause::OrderBy(order)] => order,
+        [.., clause] => return unsupported(format_args!("{clause} within a function")),
+    };
     let is_distinct = *duplicate_treatment == Some(DuplicateTreatment::Distinct);
     let expr = |argument: &'a FunctionArg| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
@@ -125,9 +135,9 @@ fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'
     };
     match (name, &args[..]) {
         ("count", [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]) => {
-            Ok((Vec::new(), is_distinct))
+            Ok((Vec::new(), is_distinct, order))
         }
-        _ => Ok((args.iter().map(expr).collect::<Result<_>>()?, is_distinct)),
+        _ => Ok((args.iter().map(expr).collect::<Result<_>>()?, is_distinct, order)),
     }
 }
 
@@ -145,7 +155,8 @@ pub(super) fn plain_arguments<'a>(expr: &'a Expr, name: &str) -> Option<Vec<&'a 
             null_treatment: None,
             over: None,
         }) if within_group.is_empty() && own.to_string().eq_ignore_ascii_case(name) => {
-            arguments(name, args).ok().and_then(|(all, is_distinct)| (!is_distinct).then_some(all))
+            let (all, is_distinct, order) = arguments(name, args).ok()?;
+            (!is_distinct && order.is_empty()).then_some(all)
         }
         _ => None,
     }
@@ -171,8 +182,8 @@ impl Lowering {
             (null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS"),
         ])?;
         let name = name.to_string().to_lowercase();
-        let (arguments, is_distinct) = arguments(&name, args)?;
-        let modifiers = Modifiers { is_distinct, within_group, filter: filter.as_deref() };
+        let (arguments, is_distinct, order) = arguments(&name, args)?;
+        let modifiers = Modifiers { is_distinct, within_group, order, filter: filter.as_deref() };
         if let Some(result) = self.aggregate(&name, &arguments, modifiers)? {
             return Ok(result);
         }
@@ -217,6 +228,19 @@ impl Lowering {
             (false, false) => Texts::Checked,
         };
         Ok(self.graph.call(Op::Extreme(Extreme { is_least, texts }), &all))
+    }
+
+    /// Lowers `GROUPING`, which has a bit for each key. The last key has the lowest bit.
+    fn grouping(&mut self, keys: &[&Expr]) -> Result<NodeId> {
+        refuse_present(&[(keys.len() >= i32::BITS as usize, "GROUPING of more than 31 keys")])?;
+        let mut bits = self.graph.literal(0);
+        for key in keys {
+            let key = self.labelled(key)?;
+            let sides =
+                [self.graph.call(Op::Add, &[bits, bits]), self.graph.add(Node::Grouping(key))];
+            bits = self.graph.call(Op::Add, &sides);
+        }
+        Ok(bits)
     }
 
     pub(super) fn whole(&mut self, number: &Expr, rounding: Rounding) -> Result<NodeId> {
@@ -297,6 +321,13 @@ impl Lowering {
             ("split_part", [text, separator, number]) => {
                 (Op::SplitPart, vec![self.text(text)?, self.text(separator)?, self.expr(number)?])
             }
+            ("replace", [_, _, _]) => {
+                (Op::Replace, arguments.iter().map(|text| self.text(text)).collect::<Result<_>>()?)
+            }
+            ("json_build_object", _) if arguments.len().is_multiple_of(2) => {
+                return self.built_object(arguments.as_chunks().0);
+            }
+            ("grouping", [_, ..]) => return self.grouping(arguments),
             ("starts_with", [text, prefix]) => {
                 (Op::StartsWith, vec![self.text(text)?, self.text(prefix)?])
             }

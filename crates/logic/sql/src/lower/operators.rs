@@ -1,6 +1,7 @@
 //! Literals, operators, and the forms that are shorthand for them.
 
 use super::numbers::written_type;
+use super::row_comparisons::row;
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
@@ -245,6 +246,15 @@ impl Lowering {
                 (self.first_present(&cases), matches!(whole, Expr::IsDistinctFrom(..)))
             }
             Expr::In { expr, target: InTarget::List(list), negated, global: false }
+                if !list.is_empty()
+                    && let Some(left) = row(expr) =>
+            {
+                let each =
+                    list.iter().map(|own| self.compare_rows(&left, &BinaryOperator::Eq, own));
+                let any: Vec<NodeId> = each.collect::<Result<_>>()?;
+                (self.graph.call(Op::Or, &any), *negated)
+            }
+            Expr::In { expr, target: InTarget::List(list), negated, global: false }
                 if !list.is_empty() =>
             {
                 let left = self.expr(expr)?;
@@ -339,6 +349,11 @@ impl Lowering {
                 operands.push(first);
                 operands.reverse();
                 return self.apply(if *operator == B::And { Op::And } else { Op::Or }, &operands);
+            }
+            (_, B::Eq | B::NotEq | B::Lt | B::LtEq | B::Gt | B::GtEq, _)
+                if let Some(left) = row(left) =>
+            {
+                return self.compare_rows(&left, operator, right);
             }
             (_, B::StringConcat, _) => {
                 let sides = [self.text(left)?, self.text(right)?];

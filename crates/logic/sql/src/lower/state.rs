@@ -97,6 +97,8 @@ pub(crate) struct Relation {
 #[derive(Default)]
 pub(crate) struct Names {
     pub relations: Vec<Rc<Relation>>,
+    /// The sources whose rows the aggregates take.
+    pub inputs: Vec<SourceId>,
     /// The columns that were used, in lower case and without their tables.
     pub mentioned: HashSet<Vec<u8>>,
     /// The aliases in PostgreSQL's dialect. No expression can use them, so they only serve to explain an error.

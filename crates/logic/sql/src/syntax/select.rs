@@ -54,7 +54,7 @@ impl<'a> Syntax<'a> {
             (!lateral_views.is_empty(), "LATERAL VIEW"),
             (prewhere.is_some(), "PREWHERE"),
             (!connect_by.is_empty(), "CONNECT BY"),
-            (!modifiers.is_empty(), "GROUP BY with ROLLUP, CUBE, TOTALS or GROUPING SETS"),
+            (!modifiers.is_empty(), "WITH after GROUP BY, unlike GROUP BY ROLLUP (…),"),
             (!cluster_by.is_empty(), "CLUSTER BY"),
             (!distribute_by.is_empty(), "DISTRIBUTE BY"),
             (!sort_by.is_empty(), "SORT BY"),

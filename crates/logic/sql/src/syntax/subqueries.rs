@@ -4,8 +4,8 @@
 use super::tree::{Subquery, SubqueryUse, Syntax};
 use crate::error::Result;
 use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, InTarget,
-    WindowType,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, InTarget, WindowType,
 };
 
 /// The parts of a condition that `AND` connects.
@@ -84,6 +84,8 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
         | Expr::ILike { expr: left, pattern: right, .. }
         | Expr::AtTimeZone { timestamp: left, time_zone: right } => vec![left, right],
         Expr::Between { expr, low, high, .. } => vec![expr, low, high],
+        Expr::Tuple(all) => all.iter().collect(),
+        Expr::Rollup(levels) => levels.iter().flatten().collect(),
         Expr::Array(list) => list.elem.iter().collect(),
         Expr::Interval(interval) => vec![&interval.value],
         Expr::Substring { expr, substring_from, substring_for, .. } => {
@@ -110,6 +112,11 @@ fn arguments(call: &Function) -> Vec<&Expr> {
             FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
             _ => None,
         }));
+        for clause in &list.clauses {
+            if let FunctionArgumentClause::OrderBy(keys) = clause {
+                all.extend(keys.iter().map(|key| &key.expr));
+            }
+        }
     }
     all.extend(call.within_group.iter().map(|key| &key.expr).chain(call.filter.as_deref()));
     if let Some(WindowType::WindowSpec(window)) = &call.over {

@@ -6,7 +6,7 @@ use crate::{Allowance, Context, Cursor, Mode, Planning, Sample, Samples, Stateme
 use isotherm_plan::batch::{Bounds, Outline};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Fold, Partial, Plan, Sink};
-use isotherm_types::{KeyRange, ValueKind};
+use isotherm_types::{KeyRange, Timestamp, ValueKind};
 
 type Row = (String, Vec<u8>, ValueKind);
 
@@ -53,8 +53,13 @@ pub(crate) fn fold(
 ) -> isotherm_plan::Result<Partial> {
     let (mut builder, mut fold) = (plan.builder(), Fold::default());
     for (at, (key, value, kind)) in rows.iter().enumerate() {
-        if builder.push(key.as_bytes(), value, *kind)?
-            || (at + 1) % batch_rows == 0
+        // The length of a value stands in for the timestamp of its write.
+        if builder.push_version(
+            key.as_bytes(),
+            value,
+            *kind,
+            Some(Timestamp(value.len() as u64)),
+        )? || (at + 1) % batch_rows == 0
             || at + 1 == rows.len()
         {
             // As cached columns are.
