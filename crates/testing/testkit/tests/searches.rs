@@ -23,9 +23,9 @@ fn event(number: u64, units: u64) -> Write {
 /// Checks the answer of a statement, and returns the number of rows that it has read.
 async fn rows_read(operator: &Operated, client: &Client, sql: &str, expected: &str) -> f64 {
     let http = operator.cluster.process(Member::Node(0)).http();
-    let before = metric(http, "isotherm_aggregate_rows_total").await;
+    let before = metric(http, "isotherm_scanned_rows_total").await;
     assert_eq!(answer(client, sql).await, expected, "{sql}");
-    metric(http, "isotherm_aggregate_rows_total").await - before
+    metric(http, "isotherm_scanned_rows_total").await - before
 }
 
 #[tokio::test(flavor = "multi_thread")]
