@@ -13,7 +13,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::failed_guard::Reason;
 use isotherm_proto::internal::{self as pb, range_response};
-use isotherm_types::{Key, Mark, Timestamp, TransactionSize, WriteId};
+use isotherm_types::{Key, Mark, Timestamp, WriteId};
+use isotherm_values::ops::check_size;
 use std::fmt;
 
 /// Options of [`Client::transact_with`].
@@ -191,7 +192,7 @@ pub(super) struct Checked {
 
 impl Checked {
     pub fn new(actions: Vec<Action>, options: TransactOptions) -> Result<Self, ClientError> {
-        Ok(Self { guarded: checked(actions)?, options })
+        Ok(Self { guarded: checked(actions, options)?, options })
     }
 
     /// There is at least one.
@@ -226,7 +227,7 @@ impl Checked {
     }
 }
 
-fn checked(actions: Vec<Action>) -> Result<Guarded, ClientError> {
+fn checked(actions: Vec<Action>, options: TransactOptions) -> Result<Guarded, ClientError> {
     if actions.is_empty() {
         let message = "the transaction is empty: give at least one operation";
         return Err(ClientError::new(ErrorKind::Invalid, message));
@@ -241,8 +242,8 @@ fn checked(actions: Vec<Action>) -> Result<Guarded, ClientError> {
         ""
     };
     // These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
-    TransactionSize::new(actions.iter().map(Action::key), bytes)
-        .check(actions.iter().all(|action| action.op.is_allowed_in_bulk()))
+    let ops = actions.iter().map(|action| &action.op);
+    check_size(ops, bytes, options.mark, !options.skip_results)
         .map_err(|why| ClientError::new(ErrorKind::TooLarge, why + note))?;
     Ok(guarded)
 }

@@ -13,7 +13,7 @@ use isotherm_rangestore::{
 };
 use isotherm_storage::Row;
 use isotherm_txn::{Finished, Transaction};
-use isotherm_types::{Expiry, Key, KeyRange, Timestamp, TransactionSize, limits};
+use isotherm_types::{Expiry, Key, KeyRange, Timestamp, limits};
 use tonic::Status;
 
 pub(super) fn invalid(why: impl Into<String>) -> RangeError {
@@ -83,18 +83,15 @@ pub(super) fn numbered_request(batch: pb::NumberedBatch) -> Result<WriteRequest,
 pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeError> {
     let batch = request.batch.filter(|batch| !batch.ops.is_empty());
     let batch = batch.ok_or_else(|| invalid("a transaction has no operations"))?;
-    let (n, max) = (batch.ops.len(), limits::BULK_OPS_MAX);
+    let (n, max) = (batch.ops.len(), limits::TABLE_WRITE_OPS_MAX);
     if n > max {
         return Err(invalid(format!("a transaction has {n} operations: none may have over {max}")));
     }
     let (id, mark) = (batch.write_id(), batch.write_mark());
     let ops = checked_writes(batch.ops).collect::<Result<Vec<_>, _>>()?;
-    transaction_size(&ops).check(ops.iter().all(Op::is_allowed_in_bulk)).map_err(invalid)?;
+    let bytes = ops.iter().map(Op::size_bytes).sum();
+    ops::check_size(ops.iter(), bytes, mark, !request.skip_results).map_err(invalid)?;
     Ok(Transaction { request: id, ops, wants_results: !request.skip_results, mark })
-}
-
-fn transaction_size(ops: &[Op]) -> TransactionSize {
-    TransactionSize::new(ops.iter().map(Op::key), ops.iter().map(Op::size_bytes).sum())
 }
 
 pub(super) fn step_request(encoded: &[u8]) -> Result<WriteRequest, RangeError> {

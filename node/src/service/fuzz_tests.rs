@@ -79,7 +79,7 @@ fn damaged_batch_is_refused_or_keeps_the_limits() {
             && let Ok(request) =
                 transaction(pb::Transact { batch: Some(sent.clone()), skip_results: false })
         {
-            assert!((1..=limits::BULK_OPS_MAX).contains(&request.ops.len()));
+            assert!((1..=limits::TABLE_WRITE_OPS_MAX).contains(&request.ops.len()));
             assert!(request.ops.iter().map(Op::key).eq(sent.ops.iter().map(|op| &op.key)));
         }
         if let Ok(sent) = pb::NumberedBatch::decode(input)

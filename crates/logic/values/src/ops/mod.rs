@@ -14,6 +14,7 @@ mod remove_version;
 pub mod result;
 mod row;
 mod set_expiry;
+mod size;
 pub mod step;
 pub mod stored_form;
 mod value;
@@ -31,6 +32,7 @@ pub use remove_version::RemoveVersion;
 pub use result::{OpResult, Refusal};
 pub use row::Row;
 pub use set_expiry::SetExpiry;
+pub use size::check_size;
 pub use value::Value;
 
 use crate::{Change, Stored};
