@@ -14,6 +14,7 @@ mod errors;
 mod holds;
 mod many_keys;
 mod overload;
+mod parts;
 mod reads;
 mod relays;
 mod routing;

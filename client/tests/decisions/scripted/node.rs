@@ -45,6 +45,14 @@ async fn serve_stream(
                     tokio::spawn(respond_later(request.id, body, outbound.clone()));
                     continue;
                 }
+                Reply::Several(bodies) => {
+                    responses.extend(bodies.into_iter().map(|body| pb::RangeResponse {
+                        id: request.id,
+                        body: Some(body),
+                        ..Default::default()
+                    }));
+                    continue;
+                }
                 Reply::Silence => continue,
                 Reply::HangUp => return,
             };

@@ -43,6 +43,8 @@ pub enum Reply {
     Error(pb::Error),
     /// The response that the test sends later, if it does. Other requests do not wait for it.
     Later(oneshot::Receiver<range_response::Body>),
+    /// Several responses with the id of the request.
+    Several(Vec<range_response::Body>),
     /// No response.
     Silence,
     /// Ends the stream.

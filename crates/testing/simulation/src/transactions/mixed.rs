@@ -108,16 +108,17 @@ async fn actions(client: &Client, primary: &'static str, rng: &mut Rng) -> Vec<A
     actions
 }
 
-/// Transactions of one call, which meet on their keys. Some have a single key, and so need no coordinator.
+/// Transactions of one call, which meet on their keys. Some have a single key, and so need no coordinator. They have only two
+/// first keys, so that most of those without a get share a part.
 async fn batch(client: &Client, rng: &mut Rng) -> Vec<Seen> {
-    let mut all = Vec::new();
-    for _ in 0..rng.usize(2..=4) {
-        let primary = any_key(rng);
+    let (primaries, mut all) = ([any_key(rng), any_key(rng)], Vec::new());
+    for _ in 0..rng.usize(2..=6) {
+        let primary = primaries[usize::from(rng.u8(..4) == 0)];
         let actions = match rng.bool() {
             true => vec![action(client, primary, rng).await, action(client, primary, rng).await],
             false => actions(client, primary, rng).await,
         };
-        all.push(marked(primary, actions, rng));
+        all.push(marked(primary, actions, Action::check_absent, rng));
     }
     let outcomes = client.transact_many(all.clone()).await.expect("it is within the limits");
     all.iter().zip(outcomes).flat_map(|((actions, _), outcome)| told(actions, outcome)).collect()
@@ -188,17 +189,18 @@ async fn transact(
     actions: Vec<Action>,
     rng: &mut Rng,
 ) -> Vec<Seen> {
-    let (actions, options) = marked(primary, actions, rng);
+    let (actions, options) = marked(primary, actions, Action::get, rng);
     told(&actions, client.transact_with(actions.clone(), options).await)
 }
 
-/// Adds a last action, by which the replay knows the transaction, and chooses its options.
+/// Adds a last action that reads a new key, by which the replay knows the transaction, and chooses its options.
 fn marked(
     primary: &str,
     mut actions: Vec<Action>,
+    read: fn(String) -> Action,
     rng: &mut Rng,
 ) -> (Vec<Action>, TransactOptions) {
-    actions.push(Action::get(format!("{primary}/{:016x}", rng.u64(..))));
+    actions.push(read(format!("{primary}/{:016x}", rng.u64(..))));
     let options = TransactOptions::default();
     (actions, if rng.u8(..4) == 0 { options.without_results() } else { options })
 }

@@ -5,7 +5,7 @@ use isotherm_codec::Record;
 use isotherm_rangestate::command::{Envelope, WriteRequest};
 use isotherm_rangestate::ops::{Op, Weight};
 use isotherm_rangestate::state::ORIGINS_MAX;
-use isotherm_rangestate::txn::TxnStep;
+use isotherm_rangestate::txn::{TxnOp, TxnStep};
 
 /// Weight of an operation that may meet a value of any size. All values that an entry meets are in memory together
 /// while it is applied: 64 of 1 MiB take as much as 512 small ones.
@@ -29,7 +29,15 @@ pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
         TxnStep::Resolve { keys, results, .. } => keys.len().max(results.len() * light),
         TxnStep::Sweep { keys } | TxnStep::Remove { keys, .. } => keys.len() * light,
         TxnStep::Forget { records } => records.len() / RECORDS_PER_WEIGHT,
-        _ => step.ops().iter().map(|op| of(&op.op)).sum(),
+        _ => {
+            // A check returns nothing, and meets the same value as an operation on its key right after it.
+            let precedes = |pair: &&[TxnOp]| {
+                matches!(pair[0].op, Op::Check(_)) && pair[0].op.key() == pair[1].op.key()
+                    && !matches!(pair[1].op, Op::Check(_))
+            };
+            let free = step.ops().windows(2).filter(precedes).count() * light;
+            step.ops().iter().map(|op| of(&op.op)).sum::<usize>() - free
+        }
     };
     weight.max(1)
 }
