@@ -37,7 +37,8 @@ fn result(one: &pb::Transact) -> pb::TransactResult {
 }
 
 fn outcomes(kinds: Vec<(usize, Kind)>, has_more: bool) -> range_response::Body {
-    let outcome = |(at, kind): (usize, Kind)| pb::PartOutcome { position: at as u32, kind: Some(kind) };
+    let outcome =
+        |(at, kind): (usize, Kind)| pb::PartOutcome { position: at as u32, kind: Some(kind) };
     let outcomes = kinds.into_iter().map(outcome).collect();
     range_response::Body::Outcomes(pb::PartOutcomes { outcomes, has_more })
 }
@@ -59,7 +60,8 @@ async fn run(cluster: &Scripted, all: &[&str]) -> Vec<Result<u64, ErrorKind>> {
         None => Action::put(key.to_owned(), "v"),
     };
     let options = TransactOptions::default().without_results();
-    let batch = Vec::from_iter(all.iter().map(|keys| (keys.split('+').map(action).collect(), options)));
+    let batch =
+        Vec::from_iter(all.iter().map(|keys| (keys.split('+').map(action).collect(), options)));
     let outcomes = cluster.client.transact_many(batch).await.unwrap();
     Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {
         Ok(TransactOutcome::Committed { ts, .. }) => Ok(ts.get()),

@@ -42,12 +42,12 @@ pub const APPLIED: usize = BEFORE_MERGES + 1 + U64 + EPOCH + U64 + list_bytes(AB
 const OP: usize = 1 + U32 + 1 + 3 + 1 + 5 + 5 + 1 + U64;
 /// One request without its operations: identity and number of operations.
 const REQUEST: usize = 5 * U64 + 3;
-/// Most operations of an entry with several requests.
+/// Most operations of an entry with several requests. A check does not count if the next operation has its key.
 pub const SHARED_ENTRY_OPS_MAX: usize = 512;
 /// Most bytes of keys and values of an entry with several requests.
 pub const SHARED_ENTRY_BYTES_MAX: usize = 256 << 10;
 const _: () =
-    assert!(SHARED_ENTRY_BYTES_MAX + list_bytes(SHARED_ENTRY_OPS_MAX, REQUEST + OP) <= WRITES);
+    assert!(SHARED_ENTRY_BYTES_MAX + list_bytes(SHARED_ENTRY_OPS_MAX, REQUEST + 2 * OP) <= WRITES);
 /// Client writes: one large request, with room for the framing of some more. An entry of small ones is far smaller.
 const WRITES: usize = REQUEST_BYTES_MAX + BATCH_OPS_MAX * OP + list_bytes(64, REQUEST);
 const SPLIT: usize = EPOCH

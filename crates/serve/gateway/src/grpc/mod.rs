@@ -11,12 +11,12 @@ mod kv;
 mod kv_convert;
 mod lists;
 mod live;
+mod portions;
 mod query;
 mod refusal;
 mod routed;
 #[cfg(test)]
 mod size_tests;
-mod slices;
 mod throttle;
 mod transact;
 mod transact_many;

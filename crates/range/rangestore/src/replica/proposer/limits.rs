@@ -32,7 +32,8 @@ pub fn weight(request: &WriteRequest, has_small_values: bool) -> usize {
         _ => {
             // A check returns nothing, and meets the same value as an operation on its key right after it.
             let precedes = |pair: &&[TxnOp]| {
-                matches!(pair[0].op, Op::Check(_)) && pair[0].op.key() == pair[1].op.key()
+                matches!(pair[0].op, Op::Check(_))
+                    && pair[0].op.key() == pair[1].op.key()
                     && !matches!(pair[1].op, Op::Check(_))
             };
             let free = step.ops().windows(2).filter(precedes).count() * light;

@@ -1,4 +1,4 @@
-//! Runs the transactions of a request in slices: neighbours with about one deadline, which the client of the node sends together.
+//! Runs the transactions of a request in portions: neighbours with about one deadline, which the client of the node sends together.
 
 use super::admission::AdmittedCall;
 use super::refusal::failure_of;
@@ -19,12 +19,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tonic::Status;
 
-/// The slices of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
+/// The portions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
 const WINDOW_DIVISOR: usize = 8;
-/// A slice that runs for longer may be waiting for a key or a range, so it leaves the window to others.
+/// A portion that runs for longer may be waiting for a key or a range, so it leaves the window to others.
 const WINDOW_TIME: Duration = Duration::from_millis(500);
-/// The most memory of a slice, which is that of about 1,500 events. It takes at most half of the window.
-const SLICE_BYTES_MAX: usize = 4 << 20;
+/// The most memory of a portion, which is that of about 1,500 events. It takes at most half of the window.
+const PORTION_BYTES_MAX: usize = 4 << 20;
 
 /// A transaction of a request.
 pub(super) struct Member {
@@ -32,7 +32,7 @@ pub(super) struct Member {
     pub deadline: Option<Instant>,
     /// The memory that the call has taken for it.
     pub bytes: usize,
-    /// The part of `bytes` that is freed only when its slice ends.
+    /// The part of `bytes` that is freed only when its portion ends.
     pub kept_bytes: usize,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Outcome {
 }
 
 #[derive(Default)]
-struct Slice {
+struct Portion {
     /// For each of `requests`: its position, and whether it skips its results.
     members: Vec<(usize, bool)>,
     requests: Vec<Authorized<Transact>>,
@@ -56,7 +56,7 @@ struct Slice {
 }
 
 /// The work of `all` transactions of a call, which sends their outcomes to `ended`.
-pub(super) fn slices<'a>(
+pub(super) fn portions<'a>(
     gateway: &'a Gateway,
     call: &AdmittedCall,
     all: Vec<Member>,
@@ -65,13 +65,13 @@ pub(super) fn slices<'a>(
     let window_bytes = (gateway.memory_plan().bytes(Pool::Requests) / WINDOW_DIVISOR).max(1);
     let needs_window = all.iter().map(|one| one.bytes).sum::<usize>() > window_bytes;
     let window = needs_window.then(|| Arc::new(Semaphore::new(window_bytes)));
-    let slices = divide(all, SLICE_BYTES_MAX.min(window_bytes / 2), ended);
-    Concurrent::from_iter(slices.into_iter().map(|slice| {
-        let Slice { deadlines, bytes, kept_bytes, .. } = slice;
+    let portions = divide(all, PORTION_BYTES_MAX.min(window_bytes / 2), ended);
+    Concurrent::from_iter(portions.into_iter().map(|portion| {
+        let Portion { deadlines, bytes, kept_bytes, .. } = portion;
         let deadline = deadlines.map(|(earliest, _)| earliest);
         let (memory, ended) = (call.memory.clone(), ended.clone());
         let work = async move {
-            slice.run(gateway, ended).await;
+            portion.run(gateway, ended).await;
             memory.lock().release(kept_bytes);
         };
         let work = with_caller(call.origin.clone(), deadline, work).boxed();
@@ -82,13 +82,13 @@ pub(super) fn slices<'a>(
     }))
 }
 
-/// Slices of about `bytes_max`. The transactions that are refused already go to `ended`.
+/// Portions of about `bytes_max`. The transactions that are refused already go to `ended`.
 fn divide(
     all: Vec<Member>,
     bytes_max: usize,
     ended: &mpsc::UnboundedSender<Outcome>,
-) -> Vec<Slice> {
-    let (mut slices, mut open, now) = (Vec::new(), Slice::default(), Instant::now());
+) -> Vec<Portion> {
+    let (mut portions, mut open, now) = (Vec::new(), Portion::default(), Instant::now());
     for (at, Member { request, deadline, bytes, kept_bytes }) in all.into_iter().enumerate() {
         let request = match request {
             Ok(request) => request,
@@ -99,26 +99,27 @@ fn divide(
         };
         let fits = open.bytes + bytes <= bytes_max && open.suits(deadline, now);
         // The values that transactions return have to be taken one by one, or they would add up.
-        let slice = if request.get().actions.iter().any(Action::may_return_value) {
-            let last = slices.len();
-            slices.push(Slice::default());
-            &mut slices[last]
+        let portion = if request.get().actions.iter().any(Action::may_return_value) {
+            let last = portions.len();
+            portions.push(Portion::default());
+            &mut portions[last]
         } else {
             if !fits && !open.requests.is_empty() {
-                slices.push(std::mem::take(&mut open));
+                portions.push(std::mem::take(&mut open));
             }
             &mut open
         };
-        slice.members.push((at, request.get().skip_results));
-        slice.requests.push(request);
-        slice.deadlines = deadline.map(|deadline| slice.deadlines_with(deadline));
-        (slice.bytes, slice.kept_bytes) = (slice.bytes + bytes, slice.kept_bytes + kept_bytes);
+        portion.members.push((at, request.get().skip_results));
+        portion.requests.push(request);
+        portion.deadlines = deadline.map(|deadline| portion.deadlines_with(deadline));
+        (portion.bytes, portion.kept_bytes) =
+            (portion.bytes + bytes, portion.kept_bytes + kept_bytes);
     }
-    slices.extend(Some(open).filter(|last| !last.requests.is_empty()));
-    slices
+    portions.extend(Some(open).filter(|last| !last.requests.is_empty()));
+    portions
 }
 
-impl Slice {
+impl Portion {
     fn deadlines_with(&self, more: Instant) -> (Instant, Instant) {
         let (earliest, latest) = self.deadlines.unwrap_or((more, more));
         (earliest.min(more), latest.max(more))
@@ -177,7 +178,7 @@ mod tests {
     use std::future::{pending, ready};
 
     #[test]
-    fn slice_has_similar_deadlines_a_limited_size_and_no_reader_beside_others() {
+    fn portion_has_similar_deadlines_a_limited_size_and_no_reader_beside_others() {
         let member = |action: Action, deadline| {
             let right = Authorized::new(action, &Principal::default()).expect("all rights");
             let request = Ok(Authorized::<Transact>::join(vec![right], false));
@@ -190,14 +191,15 @@ mod tests {
         let now = Instant::now();
         all.extend([3600, 3500, 3000].map(|seconds| put(Some(now + Duration::from_secs(seconds)))));
         let (sender, mut refused) = mpsc::unbounded_channel();
-        let positions = |slice: Slice| Vec::from_iter(slice.members.iter().map(|(at, _)| *at));
+        let positions =
+            |portion: Portion| Vec::from_iter(portion.members.iter().map(|(at, _)| *at));
         let found = Vec::from_iter(divide(all, 3, &sender).into_iter().map(positions));
         assert_eq!(found, [vec![0, 2, 3], vec![5], vec![4, 6], vec![7, 8], vec![9]]);
         assert_eq!(refused.try_recv().map(|one| one.at), Ok(1));
     }
 
     #[tokio::test]
-    async fn slice_that_is_stuck_leaves_the_window_to_the_next() {
+    async fn portion_that_is_stuck_leaves_the_window_to_the_next() {
         let window = Arc::new(Semaphore::new(10));
         let mut stuck = in_window(window.clone(), 10, None, pending::<()>()).boxed();
         let mut next = in_window(window, 10, None, ready(())).boxed();
