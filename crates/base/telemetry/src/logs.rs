@@ -27,13 +27,12 @@ pub fn init_logs(format: LogFormat, filter: &str) -> Result<(), String> {
 pub fn log_filter(filter: &str) -> Result<EnvFilter, String> {
     // openraft logs every vote, and every failed attempt to reach a node that is down, for every group. Only
     // a filter that names openraft enables that; the important events are logged by this project. openraft's
-    // heartbeat tasks and handles log an error if their group has just ended. The reason of that is logged by
-    // `openraft::core` and by the task that supervises the group. So are the errors of its worker for the state machine,
-    // except those after the end of the group, such as of an apply that waited while its replica was destroyed.
+    // heartbeat tasks and handles log an error if their group has just ended. The task that supervises the group logs the
+    // reason, and only it knows whether that is an error. So it also speaks for the core and for the worker of the state machine.
     let quiet = if filter.contains("openraft") {
         ""
     } else {
-        "openraft=error,openraft::core::heartbeat=off,openraft::core::sm::worker=off,openraft::raft=off,"
+        "openraft=error,openraft::core::heartbeat=off,openraft::core::raft_core=off,openraft::core::sm::worker=off,openraft::raft=off,"
     };
     EnvFilter::try_new(format!("{quiet}{filter}"))
         .map_err(|e| format!("{filter:?} is not a log filter ({e}); try info or isotherm=debug"))

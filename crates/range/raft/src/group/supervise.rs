@@ -27,7 +27,7 @@ impl<M: StateMachine> Group<M> {
             };
             self.publish(Leadership::default);
             metrics::counter!(names::REPLICA_REBUILDS).increment(1);
-            tracing::warn!(
+            tracing::error!(
                 member = %self.member,
                 generation = instance.generation,
                 reason,
