@@ -43,6 +43,7 @@ mod log_check;
 mod message_budget;
 mod meta_backup;
 mod meta_members;
+mod meta_votes;
 mod metrics;
 mod oracle;
 mod policy;

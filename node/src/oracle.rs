@@ -15,7 +15,9 @@
 
 use crate::expiry_notice::ExpiryNotice;
 use crate::high_water::HighWaterRecord;
+use crate::meta_votes::MetaVotes;
 use crate::metrics as names;
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_gateway::Declarations;
@@ -27,6 +29,7 @@ use isotherm_storage::Identity;
 use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{NodeId, Timestamp, fault};
 use parking_lot::Mutex;
+use prost::Message;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -57,10 +60,13 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// An outage that lasts longer is not taken for an election of the meta service.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 
+/// An early timestamp, and its encoded issuer.
+type Early = (Timestamp, Option<Bytes>);
+
 struct Caller {
     accepts_lease: bool,
     /// Gets the timestamp ahead of `response`, if the oracle sends it early.
-    early: Option<oneshot::Sender<Timestamp>>,
+    early: Option<oneshot::Sender<Early>>,
     response: oneshot::Sender<Result<Timestamp, OracleError>>,
 }
 
@@ -69,6 +75,7 @@ struct Caller {
 pub struct OracleStream {
     meta: Arc<MetaLink>,
     waiting: mpsc::Sender<Caller>,
+    votes: Arc<MetaVotes>,
     notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     /// When the last outage began.
@@ -107,13 +114,14 @@ impl OracleStream {
         let until = stop.clone();
         let run = async move { until.run_until_cancelled(task.run()).await };
         isotherm_task::spawn(isotherm_task::until("timestamps", stop, run));
-        Self { meta, waiting, notice, is_down, down_since, declarations }
+        let votes = Arc::new(MetaVotes::new(meta.clone()));
+        Self { meta, waiting, votes, notice, is_down, down_since, declarations }
     }
 
     fn request(
         &self,
         accepts_lease: bool,
-        early: Option<oneshot::Sender<Timestamp>>,
+        early: Option<oneshot::Sender<Early>>,
     ) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         if self.is_down() {
             let why =
@@ -143,9 +151,9 @@ impl TimestampSource for OracleStream {
         let confirmed = self.request(false, Some(early));
         Box::pin(async move {
             match issued.await {
-                Ok(ts) => {
+                Ok((ts, issuer)) => {
                     let confirmation = confirmed.map(|confirmed| confirmed.map(drop)).boxed();
-                    Ok(EarlyTimestamp { ts, confirmation })
+                    Ok(EarlyTimestamp { ts, issuer, confirmation })
                 }
                 // The request has ended without an early response.
                 Err(_) => confirmed.await.map(EarlyTimestamp::confirmed),
@@ -155,6 +163,10 @@ impl TimestampSource for OracleStream {
 
     fn enforced_tables(&self) -> Option<Arc<Tables>> {
         self.declarations.enforced()
+    }
+
+    fn confirm_issuer(&self, issuer: &[u8]) -> BoxFuture<'static, ()> {
+        self.votes.confirm(issuer)
     }
 
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
@@ -443,10 +455,11 @@ fn deliver_early(response: &TimestampsResponse, in_flight: &mut VecDeque<Request
         return;
     };
     request.was_early = true;
+    let issuer = response.issuer.as_ref().map(|issuer| Bytes::from(issuer.encode_to_vec()));
     let callers = request.callers.iter_mut().take(response.count as usize);
     for (ts, caller) in (response.first..).zip(callers) {
         if let Some(early) = caller.early.take() {
-            let _ = early.send(Timestamp(ts));
+            let _ = early.send((Timestamp(ts), issuer.clone()));
         }
     }
 }

@@ -63,10 +63,10 @@ impl Oracle {
         self.enqueue(count, None)
     }
 
-    /// Like [`Self::request`]. If this member has a lease and a window, it also returns the first timestamp at once.
-    pub fn request_early(&self, count: u32) -> (Option<Timestamp>, Confirmed) {
+    /// Like [`Self::request`]. If this member has a lease and a window, it also returns its term and the first timestamp at once.
+    pub fn request_early(&self, count: u32) -> (Option<(u64, Timestamp)>, Confirmed) {
         let early = self.issue_in_leased_term(count);
-        (early.map(|(_, first)| first), self.enqueue(count, early))
+        (early, self.enqueue(count, early))
     }
 
     fn enqueue(&self, count: u32, early: Option<(u64, Timestamp)>) -> Confirmed {

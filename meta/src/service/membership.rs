@@ -144,4 +144,17 @@ impl MembershipService for MembershipRpc {
         let health = Some((&self.0.meta.group().detector().report()).into());
         Ok(Response::new(pb::PingMemberResponse { health }))
     }
+
+    async fn get_vote(
+        &self,
+        _: Request<pb::GetVoteRequest>,
+    ) -> Result<Response<pb::GetVoteResponse>, Status> {
+        let meta = &self.0.meta;
+        let newest = meta.group().newest_vote().map(|(term, member)| pb::MetaVote {
+            generation: meta.generation(),
+            term,
+            member: member.get(),
+        });
+        Ok(Response::new(pb::GetVoteResponse { newest }))
+    }
 }

@@ -90,6 +90,13 @@ fn refuse(id: u64, error: WireError) -> PendingResponse {
     futures::future::ready(Ok(pb::TimestampsResponse { id, error, ..Default::default() })).boxed()
 }
 
+/// What others need to confirm, without this member, the timestamps that it has just issued in `term`.
+fn issuer(meta: &Meta, term: u64) -> Option<pb::Issuer> {
+    let other_voters = meta.group().other_voters(term)?.into_iter().map(NodeId::get).collect();
+    let leadership = pb::MetaVote { generation: meta.generation(), term, member: meta.me().get() };
+    Some(pb::Issuer { leadership: Some(leadership), other_voters })
+}
+
 /// Passes the request to the oracle at once; the future waits for the response.
 fn begin(
     oracle: &Oracle,
@@ -109,16 +116,19 @@ fn begin(
         count,
         is_early,
         tables: None,
+        issuer: None,
     };
     let response = match accepts_lease.then(|| oracle.issue_by_lease(count)).flatten() {
         Some(first) => futures::future::ready(Ok(Ok(first))).left_future(),
         None if wants_early => {
             let (first, confirmed) = oracle.request_early(count);
-            if let Some(first) = first
+            if let Some((term, first)) = first
                 && meta.state().recoveries().refusal_of(NodeId(node_id)).is_none()
             {
+                let issuer = issuer(&meta, term);
                 // If the node reads too slowly, it gets only the regular response.
-                let _ = early.try_send(response_with(first, true));
+                let _ =
+                    early.try_send(pb::TimestampsResponse { issuer, ..response_with(first, true) });
             }
             confirmed.right_future()
         }

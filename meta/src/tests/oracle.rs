@@ -210,7 +210,7 @@ async fn early_timestamp_is_confirmed_only_while_its_issuer_leads() {
         let (leader, before) = request_any(&members, None, 1).await;
         let (early, confirmed) = members[leader].parts.oracle.request_early(1);
         // On a busy machine the lease or the leadership may have ended.
-        if let (Some(early), Ok(confirmed)) = (early, confirmed.await.unwrap()) {
+        if let (Some((_, early)), Ok(confirmed)) = (early, confirmed.await.unwrap()) {
             assert!(early > before);
             assert_eq!(confirmed, early);
             break leader;
@@ -221,7 +221,7 @@ async fn early_timestamp_is_confirmed_only_while_its_issuer_leads() {
     net.isolate(members[old].id(), true);
     let (_, later) = request_any(&members, Some(old), 1).await;
     let (early, confirmed) = oracle.request_early(1);
-    assert!(early.is_none_or(|early| early < later));
+    assert!(early.is_none_or(|(_, early)| early < later));
     assert!(confirmed.await.unwrap().is_err());
     for member in members {
         member.close().await;

@@ -171,7 +171,7 @@ impl RangeService for RangeRpc {
     ) -> Result<Response<Self::EarlyTimestampStream>, Status> {
         let ready = self.ready()?;
         ready.check_cluster(request.into_inner().cluster_id)?;
-        let EarlyTimestamp { ts, confirmation } = ready.early_timestamp().await?;
+        let EarlyTimestamp { ts, confirmation, .. } = ready.early_timestamp().await?;
         let response = pb::RangeTimestampResponse { ts: ts.get() };
         // After a failed round the stream just ends, because an error could overtake the first message.
         let confirmed = stream::once(confirmation)

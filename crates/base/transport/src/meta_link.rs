@@ -11,6 +11,7 @@ mod refresh;
 mod search;
 mod successor;
 mod through_node;
+mod vote;
 
 pub use named_cluster::NameCluster;
 

@@ -136,6 +136,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("TransferMetaLeader", Role::Admin),
             ("GetHealth", Role::Admin),
             ("PingMember", Role::Node),
+            ("GetVote", Role::Node),
         ],
     ),
     (

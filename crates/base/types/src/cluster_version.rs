@@ -66,6 +66,8 @@ impl ClusterVersion {
     pub const ZSTANDARD: Self = Self::DECLARED_TABLES;
     /// Ranges keep a digest of each write with a request id, and refuse another write with that id.
     pub const WRITE_DIGESTS: Self = Self(13);
+    /// Leaders send entries ahead of the confirmation of their timestamps, in frames that older nodes cannot decode.
+    pub const PROVISIONAL_ENTRIES: Self = Self::WRITE_DIGESTS;
     /// A declared column can have the type `timestamp`. Older nodes would ignore its table.
     pub const LOCAL_TIMES: Self = Self::WRITE_DIGESTS;
     /// Ranges change the groups of counters, and take the large transactions of writes by table.

@@ -8,6 +8,8 @@
 //! entry    version | kind | term u64 | replica u64 | index u64 | body        (big-endian)
 //!          kind 0: blank, no body   1: command, its bytes   2: membership, codec
 //! append   version | head len u32 | head (codec) | (entry len u32 | entry)*
+//! claimed  2 | claims u32 | (claim len u32 | claim)* | append               (only on streams, from cluster version 13)
+//! notice   3 | index u64                                                     (likewise)
 //! others   version | codec of openraft's type, or of ours in `messages.rs`
 //! ```
 //!
@@ -30,6 +32,10 @@ use thiserror::Error;
 const ENTRY_VERSION: u8 = 1;
 /// Version of messages and of the log's own state. `released_tests.rs` pins their bytes.
 const MESSAGE_VERSION: u8 = 1;
+
+/// The first bytes of the frames that provisional entries add to a stream. No version of messages may take them.
+const CLAIMED: u8 = 2;
+const NOTICE: u8 = 3;
 
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
@@ -90,11 +96,11 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
 
 /// Lets the command of a large `entry` use the memory of its log `record`, if that frees its own memory.
 pub(crate) fn share_record(entry: &mut Entry, record: &Bytes) {
-    if let EntryPayload::Normal(Command(command)) = &mut entry.payload
+    if let EntryPayload::Normal(command) = &mut entry.payload
         && record.len() >= LARGE_ENTRY_BYTES
-        && command.is_unique()
+        && command.0.is_unique()
     {
-        *command = record.slice(ENTRY_HEAD_BYTES..);
+        command.0 = record.slice(ENTRY_HEAD_BYTES..);
     }
 }
 
@@ -145,7 +151,7 @@ pub fn decode_entry(mut bytes: Bytes) -> Result<Entry> {
     let payload = match kind {
         BLANK if bytes.is_empty() => EntryPayload::Blank,
         BLANK => return Err(CodecError::CutOff { what: "a blank log entry" }),
-        COMMAND => EntryPayload::Normal(Command(bytes)),
+        COMMAND => EntryPayload::Normal(Command::new(bytes)),
         MEMBERSHIP => {
             let (voters, hosts): StoredVoters = codec::decode(&bytes)?;
             if voters.iter().any(BTreeSet::is_empty) {
@@ -172,13 +178,27 @@ pub struct AppendHead {
 
 /// Encodes an append request.
 pub fn encode_append(request: &AppendEntriesRequest) -> Bytes {
+    encode_claimed(&[], request)
+}
+
+/// Encodes a request of a stream, whose entries a follower may store if all `claims` hold.
+pub(crate) fn encode_claimed(claims: &[Bytes], request: &AppendEntriesRequest) -> Bytes {
     let head = codec::encode(&AppendHead {
         vote: request.vote,
         prev_log_id: request.prev_log_id,
         leader_commit: request.leader_commit,
     });
     let entries: usize = request.entries.iter().map(|e| 4 + entry_capacity(e)).sum();
-    let mut out = BytesMut::with_capacity(5 + head.len() + entries);
+    let claimed: usize = claims.iter().map(|claim| 4 + claim.len()).sum();
+    let mut out = BytesMut::with_capacity(10 + claimed + head.len() + entries);
+    if !claims.is_empty() {
+        out.put_u8(CLAIMED);
+        out.put_u32(claims.len() as u32);
+    }
+    for claim in claims {
+        out.put_u32(claim.len() as u32);
+        out.put_slice(claim);
+    }
     out.put_u8(MESSAGE_VERSION);
     out.put_u32(head.len() as u32);
     out.put_slice(&head);
@@ -212,6 +232,38 @@ pub fn decode_append(message: &Bytes) -> Result<AppendEntriesRequest> {
     }
     let AppendHead { vote, prev_log_id, leader_commit } = head;
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+/// What a leader sends on a replication stream.
+pub(crate) enum StreamFrame {
+    /// A request, and the claims of its provisional entries.
+    Request(Vec<Bytes>, AppendEntriesRequest),
+    /// The entries up to this index are confirmed. It gets no response.
+    Notice(u64),
+}
+
+/// Encodes a [`StreamFrame::Notice`].
+pub(crate) fn encode_notice(index: u64) -> Bytes {
+    [&[NOTICE][..], &index.to_be_bytes()].concat().into()
+}
+
+/// Decodes what [`encode_claimed`] or [`encode_notice`] returned.
+pub(crate) fn decode_frame(frame: &Bytes) -> Result<StreamFrame> {
+    const WHAT: &str = "a frame about provisional entries";
+    match frame.split_first() {
+        Some((&NOTICE, index)) => {
+            let index = index.try_into().map_err(|_| CodecError::CutOff { what: WHAT })?;
+            Ok(StreamFrame::Notice(u64::from_be_bytes(index)))
+        }
+        Some((&CLAIMED, mut rest)) => {
+            let mut claims = Vec::new();
+            for _ in 0..take(&mut rest, 4, WHAT)?.get_u32() {
+                claims.push(frame.slice_ref(take_sized(&mut rest, WHAT)?));
+            }
+            Ok(StreamFrame::Request(claims, decode_append(&frame.slice_ref(rest))?))
+        }
+        _ => Ok(StreamFrame::Request(Vec::new(), decode_append(frame)?)),
+    }
 }
 
 fn take<'a>(bytes: &mut &'a [u8], n: usize, what: &'static str) -> Result<&'a [u8]> {
@@ -259,8 +311,8 @@ mod tests {
         vec![
             entry(1, EntryPayload::Membership(membership)),
             entry(2, EntryPayload::Blank),
-            entry(3, EntryPayload::Normal(Command(Bytes::from_static(b"a command")))),
-            entry(4, EntryPayload::Normal(Command(Bytes::new()))),
+            entry(3, EntryPayload::Normal(Command::new(Bytes::from_static(b"a command")))),
+            entry(4, EntryPayload::Normal(Command::new(Bytes::new()))),
         ]
     }
 
@@ -297,7 +349,7 @@ mod tests {
     #[test]
     fn only_a_large_command_shares_its_record_or_its_message() {
         for (bytes, is_shared) in [(LARGE_ENTRY_BYTES / 2, false), (LARGE_ENTRY_BYTES, true)] {
-            let mut proposed = entry(3, EntryPayload::Normal(Command(vec![7; bytes].into())));
+            let mut proposed = entry(3, EntryPayload::Normal(Command::new(vec![7; bytes].into())));
             let record = encode_entry(&proposed);
             share_record(&mut proposed, &record);
             assert_eq!(command_lies_in(&proposed, &record), is_shared);

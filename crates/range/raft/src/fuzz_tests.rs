@@ -1,7 +1,8 @@
 //! Damaged log entries, messages and records of the log's state.
 
 use crate::entry_codec::{
-    AppendHead, StoredVoters, decode_append, decode_entry, encode_append, encode_entry,
+    AppendHead, StoredVoters, StreamFrame, decode_append, decode_entry, decode_frame,
+    encode_append, encode_claimed, encode_entry, encode_notice,
 };
 use crate::group::{Head, Saved};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
@@ -29,7 +30,7 @@ pub(crate) fn membership() -> Membership {
 pub(crate) fn entries() -> Vec<Entry> {
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(Command(Bytes::from_static(b"a command"))),
+        EntryPayload::Normal(Command::new(Bytes::from_static(b"a command"))),
         EntryPayload::Membership(membership()),
     ];
     (1..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(index), payload }).collect()
@@ -40,6 +41,27 @@ fn damaged_log_entry_is_refused_or_read_the_same_again() {
     fuzz("log_entry", entries().iter().map(encode_entry), |input| {
         if let Ok(entry) = decode_entry(Bytes::copy_from_slice(input)) {
             assert_eq!(decode_entry(encode_entry(&entry)).expect("just encoded"), entry);
+        }
+    });
+}
+
+#[test]
+fn damaged_frame_about_provisional_entries_is_refused_or_read_the_same_again() {
+    let request = AppendEntriesRequest {
+        vote: Vote::new_committed(3, 2),
+        prev_log_id: None,
+        entries: entries(),
+        leader_commit: None,
+    };
+    let again = |frame: &Bytes| match decode_frame(frame).ok()? {
+        StreamFrame::Request(claims, request) => Some(encode_claimed(&claims, &request)),
+        StreamFrame::Notice(index) => Some(encode_notice(index)),
+    };
+    let frames = [encode_claimed(&["one".into(), "two".into()], &request), encode_notice(7)];
+    assert!(frames.iter().all(|frame| again(frame).as_ref() == Some(frame)));
+    fuzz("provisional_frame", frames, |input| {
+        if let Some(encoded) = again(&Bytes::copy_from_slice(input)) {
+            assert_eq!(again(&encoded), Some(encoded));
         }
     });
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `types` | openraft's types with this crate's configuration |
 //! | `consensus` | the consensus instance of one replica: proposals, read index, members, status |
+//! | `condition` | what keeps a provisional entry out of all logs until it is confirmed |
 //! | `log_store` | the Raft log of one replica, stored in the node's shared log engine |
 //! | `network` | openraft's network over a [`PeerSender`], and its server side |
 //! | `entry_codec`, `messages` | versioned encoding of log entries and messages |
@@ -15,6 +16,7 @@
 //! | `sizes` | the maximum encoded size of every record of this crate |
 
 mod clock;
+mod condition;
 pub mod consensus;
 pub mod disk_probe;
 pub mod entry_codec;
@@ -36,6 +38,7 @@ mod watch;
 
 use isotherm_types::metrics;
 
+pub use condition::{CheckClaim, Condition};
 pub use consensus::Instance;
 pub use group::{
     Group, GroupError, GroupOpenError, GroupOptions, Leadership, MemberRole, StateMachine,

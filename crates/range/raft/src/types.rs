@@ -4,6 +4,7 @@
 //! value of any type. openraft's "node id" is our replica id; its "node" ([`Host`]) is the physical node that
 //! stores the replica.
 
+use crate::condition::Condition;
 use bytes::Bytes;
 use isotherm_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,28 @@ use std::{fmt, io};
 
 /// Payload of a log entry. Opaque to openraft; decoded only when the entry is applied.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Command(pub Bytes);
+pub struct Command(pub Bytes, #[serde(skip)] Option<Condition>);
+
+impl Command {
+    /// A command that every replica may store at once.
+    pub fn new(bytes: Bytes) -> Self {
+        Self(bytes, None)
+    }
+
+    /// Makes the entry of this command provisional, if there is a `condition`.
+    pub fn provided(self, condition: Option<Condition>) -> Self {
+        Self(self.0, condition)
+    }
+}
+
+/// The conditions of those `entries` that are still provisional.
+pub(crate) fn open_conditions(entries: &[Entry]) -> Vec<Condition> {
+    let conditions = entries.iter().filter_map(|entry| match &entry.payload {
+        EntryPayload::Normal(command) => command.1.as_ref(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => None,
+    });
+    conditions.filter(|condition| !condition.is_confirmed()).cloned().collect()
+}
 
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

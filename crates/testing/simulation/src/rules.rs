@@ -205,12 +205,15 @@ const ROUND_RULES: &[Rule] = &[
     Rule { name: "quiet-deadlines", switches: &[(Fault::WatchSkipsDeadlines, 1)] },
 ];
 
-/// The rules of leased timestamps (ADR 0001).
+/// The rules of leased and early timestamps (ADR 0001).
 const LEASE_RULES: &[Rule] = &[
     Rule { name: "lease-reads", switches: &[(Fault::LeaseBelowReads, 1)] },
     Rule { name: "lease-takeover", switches: &[(Fault::LeaseAtOnce, 1)] },
     Rule { name: "lease-prepares", switches: &[(Fault::LeaseBelowPrepares, 1)] },
     Rule { name: "write-confirmation", switches: &[(Fault::ProposeUnconfirmed, 1)] },
+    Rule { name: "withdrawal", switches: &[(Fault::KeepUnconfirmed, 1)] },
+    Rule { name: "issuer-votes", switches: &[(Fault::AnyVoteConfirms, 1)] },
+    Rule { name: "fresh-votes", switches: &[(Fault::OldVotesConfirm, 1)] },
 ];
 
 fn all() -> impl Iterator<Item = &'static Rule> {

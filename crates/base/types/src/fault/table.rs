@@ -70,8 +70,15 @@ faults! {
     LeaseBelowPrepares = LEASE_BELOW_PREPARES;
     /// Under `read.confirm quorum`, a write is proposed without a quorum round of the oracle.
     ProposeUnconfirmed = PROPOSE_UNCONFIRMED;
-    /// A write relies on a quorum round of the oracle from before a get that has missed it.
-    RoundBeforeGets = ROUND_BEFORE_GETS;
+    /// A leader stores a provisional entry before it is confirmed.
+    StoreProvisional = STORE_PROVISIONAL,
+        found by provisional_entry_is_sent_at_once_and_stored_only_when_it_is_confirmed;
+    /// A leader keeps a provisional entry that nobody has confirmed in time.
+    KeepUnconfirmed = KEEP_UNCONFIRMED;
+    /// A follower counts the vote of a meta member for the issuer of a timestamp, whomever it is for.
+    AnyVoteConfirms = ANY_VOTE_CONFIRMS;
+    /// A follower relies on votes of meta members that it got before the provisional entry arrived.
+    OldVotesConfirm = OLD_VOTES_CONFIRM;
     /// The clock of a node stands still for the lease of the oracle.
     FrozenNodeClock = FROZEN_NODE_CLOCK;
     /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.

@@ -1,6 +1,7 @@
 //! Serves the requests of other replicas (`network/serve.rs`).
 
 use super::instance::Instance;
+use crate::condition::CheckClaim;
 use crate::entry_codec::decode_message;
 use crate::messages::VoteRequest;
 use crate::network::{self, Method, VoteGate};
@@ -58,12 +59,14 @@ impl Instance {
     }
 
     /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it,
-    /// or entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
+    /// or entries arrive for which `has_disk_space` is false. `check` gets the claims of provisional entries.
+    /// Calls `taken` after each response of openraft.
     pub fn serve_stream<'a>(
         &'a self,
         source: FrameSource,
         sink: FrameSink,
         has_disk_space: Box<HasDiskSpace<'static>>,
+        check: CheckClaim,
         taken: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
@@ -73,6 +76,7 @@ impl Instance {
                 source,
                 sink,
                 has_disk_space,
+                check,
                 taken,
             )
             .await;

@@ -2,7 +2,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::entry_codec::{decode_append, decode_message, encode_message};
+use crate::condition::Condition;
+use crate::entry_codec::{StreamFrame, decode_frame, decode_message, encode_message};
 use crate::log_store::{LogStore, READ_BYTES_MAX};
 use crate::messages::VoteRequest;
 use crate::network::{Factory, Method, SnapshotSender, VoteGate};
@@ -16,7 +17,7 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
-use isotherm_storage::{LogEngine, LogOptions, ReplicaKey, RocksLog};
+use isotherm_storage::{LogEngine, LogOp, LogOptions, ReplicaKey, RocksLog, StateKind};
 use isotherm_types::{NodeId, RaftTiming, RangeId, ReplicaId};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use std::io;
@@ -92,6 +93,7 @@ impl SnapshotSender for Echo {
 
 /// A request that the follower has got.
 struct Received {
+    claims: Vec<Bytes>,
     request: AppendEntriesRequest,
     responses: UnboundedSender<Bytes>,
 }
@@ -130,8 +132,11 @@ impl PeerSender for Follower {
     ) -> BoxFuture<'static, Result<(FrameSink, FrameSource), SendError>> {
         let (test, (responses, source)) = (self.0.clone(), unbounded());
         let sink = futures::sink::unfold((), move |(), frame: Bytes| {
-            let (request, responses) = (decode_append(&frame).unwrap(), responses.clone());
-            let sent = test.unbounded_send(Received { request, responses });
+            let StreamFrame::Request(claims, request) = decode_frame(&frame).unwrap() else {
+                return std::future::ready(Ok(()));
+            };
+            let responses = responses.clone();
+            let sent = test.unbounded_send(Received { claims, request, responses });
             std::future::ready(sent.map_err(|_| SendError::TimedOut))
         });
         let halves: (FrameSink, FrameSource) = (Box::pin(sink), source.map(Ok).boxed());
@@ -215,7 +220,7 @@ async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
     let (engine, log) = open_log(dir.path());
     let (leader, mut requests) = start_leader(log).await;
 
-    let command = || Command(Bytes::from_static(b"a command"));
+    let command = || Command::new(Bytes::from_static(b"a command"));
     let _first = leader.propose(command(), None, false).await.unwrap();
     let first_request = request_up_to(&mut requests, 2).await;
     let second = leader.propose(command(), None, false).await.unwrap();
@@ -236,13 +241,76 @@ async fn request_ahead_of_a_response_counts_from_the_time_of_the_oldest_one() {
     engine.close();
 }
 
+/// Index of the last entry on the disk, after all that was submitted.
+async fn last_stored(engine: &RocksLog) -> u64 {
+    let (sender, synced) = tokio::sync::oneshot::channel();
+    engine.submit(LogOp::Barrier { done: Box::new(move |result| drop(sender.send(result))) });
+    synced.await.unwrap().unwrap();
+    engine.last(KEY).unwrap().unwrap().index
+}
+
+#[tokio::test]
+async fn provisional_entry_is_sent_at_once_and_stored_only_when_it_is_confirmed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, log) = open_log(dir.path());
+    let (leader, mut requests) = start_leader(log).await;
+    let propose = async |condition: Option<&Condition>| {
+        let command = Command::new("a command".into()).provided(condition.cloned());
+        leader.propose(command, None, false).await.unwrap()
+    };
+
+    let acknowledged = Condition::new("first".into());
+    let entry = propose(Some(&acknowledged)).await;
+    let received = request_up_to(&mut requests, 2).await;
+    assert_eq!(received.claims, ["first"]);
+    assert_eq!(last_stored(&engine).await, 1);
+    received.acknowledge();
+    assert_eq!(entry.applied().await.unwrap().0, 2);
+    assert_eq!(last_stored(&engine).await, 2);
+
+    let withdrawn = Condition::new("second".into());
+    let _entries = (propose(Some(&withdrawn)).await, propose(None).await);
+    eventually("both are appended", || leader.log.last_index() == Some(4)).await;
+    withdrawn.withdraw();
+    tokio::time::timeout(TIMEOUT, leader.log.withdrawn().cancelled()).await.unwrap();
+    leader.end().await;
+    assert_eq!(last_stored(&engine).await, 2);
+    engine.close();
+}
+
+#[tokio::test]
+async fn neither_a_vote_nor_a_commit_reaches_the_disk_before_a_held_entry() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, mut log) = open_log(dir.path());
+    let id = |index| LogId::new(LeaderId { term: 1, node_id: 1 }, index);
+    let conditions = [(); 2].map(|()| Condition::new("a claim".into()));
+    for (index, condition) in (0..).zip(&conditions) {
+        let command = Command::new("a command".into()).provided(Some(condition.clone()));
+        let entry = Entry { log_id: id(index), payload: EntryPayload::Normal(command) };
+        log.append([entry], IoFlushed::noop()).await.unwrap();
+    }
+    log.save_committed(Some(id(1))).await.unwrap();
+    let vote = Vote::new(2, 2);
+    let mut voting = Box::pin(log.save_vote(&vote));
+    assert!((&mut voting).now_or_never().is_none());
+    conditions[0].confirm();
+    eventually("the first is stored", || engine.last(KEY).unwrap().is_some()).await;
+    conditions[1].withdraw();
+    assert!(voting.await.is_err());
+    assert_eq!(last_stored(&engine).await, 0);
+    for kind in [StateKind::Vote, StateKind::Committed] {
+        assert_eq!(engine.state(KEY, kind).unwrap(), None);
+    }
+    engine.close();
+}
+
 #[tokio::test]
 async fn entries_that_wait_to_be_applied_hold_no_commands() {
     let dir = tempfile::tempdir().unwrap();
     let (engine, mut log) = open_log(dir.path());
     let entries = |bytes: usize| -> Vec<Entry> {
         let entry = |index: u8| {
-            let command = Command(vec![index; bytes].into());
+            let command = Command::new(vec![index; bytes].into());
             let payload =
                 if index % 4 == 1 { EntryPayload::Blank } else { EntryPayload::Normal(command) };
             Entry { log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, index.into()), payload }

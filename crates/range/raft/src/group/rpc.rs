@@ -4,10 +4,12 @@ use super::applied::StateMachine;
 use super::member::{Group, MemberRole};
 use super::method::GroupMethod;
 use super::snapshot::collect;
+use crate::condition::CheckClaim;
 use crate::consensus::Instance;
 use crate::sender::{FrameHeader, FrameReceiver, FrameSink, FrameSource, SendError};
 use crate::types::Entry;
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_codec as codec;
@@ -87,7 +89,9 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
             if let Ok(instance) = self.checked_instance(&header) {
                 let group = self.clone();
                 let has_disk_space = move |_: &[Entry]| group.has_disk_space();
-                instance.serve_stream(source, sink, Box::new(has_disk_space), &|| {}).await;
+                // The entries of this group are never provisional.
+                let check: CheckClaim = Box::new(|_: &[u8]| std::future::pending().boxed());
+                instance.serve_stream(source, sink, Box::new(has_disk_space), check, &|| {}).await;
             }
         })
     }

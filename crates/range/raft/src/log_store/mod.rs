@@ -9,10 +9,12 @@
 //! * the engine executes the submitted writes in order, so a vote, an append, a truncation and another append
 //!   of one replica reach the disk in that order; a write is submitted and applied to the state in memory
 //!   under one lock;
+//! * an append with a provisional entry, and every write after it, is submitted only when that entry is confirmed (`held.rs`);
 //! * entries are contiguous: an append that does not follow the last entry is refused;
 //! * every call of a replaced instance is refused: its generation is old, or the log was closed
 //!   ([`LogView::close`]), after which it submits no more writes.
 
+mod held;
 mod open;
 mod reader;
 mod sizes;

@@ -11,7 +11,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use thiserror::Error;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
 
 impl LogStore {
     /// Opens the log of `key` for the instance `own_generation`. The log refuses its work as soon as
@@ -36,6 +37,8 @@ impl LogStore {
             state: Mutex::new(state),
             is_damaged: AtomicBool::new(false),
             flushed: watch::Sender::new(durable),
+            released: Notify::new(),
+            withdrawn: CancellationToken::new(),
         };
         Ok(Self { shared: Arc::new(shared), on_vote: None })
     }

@@ -185,7 +185,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 
 fn without_command(mut entry: Entry) -> Entry {
     if let EntryPayload::Normal(command) = &mut entry.payload {
-        *command = Command(Bytes::new());
+        *command = Command::new(Bytes::new());
     }
     entry
 }

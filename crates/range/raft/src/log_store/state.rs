@@ -1,16 +1,18 @@
 //! State that all handles of one log share.
 
+use super::held::Append;
 use super::sizes::LogSizes;
 use super::tail::Tail;
 use crate::entry_codec::{encode_entry, encode_message, share_record};
-use crate::types::{Entry, IoFlushed, LogId, Vote};
+use crate::types::{Entry, IoFlushed, LogId, Vote, open_conditions};
 use isotherm_storage::{Done, LogEngine, LogOp, LogRecord, ReplicaKey};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
 
 /// Bytes of entries that one log keeps in memory. Entries that are not on disk yet are kept in any case.
 const TAIL_BYTES_MAX: usize = 4 << 20;
@@ -39,6 +41,10 @@ pub(super) struct Shared {
     /// Index up to which the log is durable on this node. Entries that a snapshot covers or that were
     /// recovered at the start count as durable.
     pub(super) flushed: watch::Sender<u64>,
+    /// Notified when no append is held any more.
+    pub(super) released: Notify,
+    /// Cancelled when held appends are dropped, which closes the log.
+    pub(super) withdrawn: CancellationToken,
 }
 
 /// The log in memory. Submitted writes count as done.
@@ -61,6 +67,8 @@ pub(super) struct State {
     pub(super) pending_truncations: VecDeque<u64>,
     /// Number of truncations so far. A read from disk is repeated if one happened during it.
     pub(super) truncations: u64,
+    /// Appends that wait for the confirmation of a provisional entry, in their order.
+    pub(super) held: VecDeque<Append>,
     pub(super) closed: bool,
     counted_bytes: usize,
 }
@@ -117,6 +125,7 @@ impl Shared {
             .iter()
             .map(|e| LogRecord { index: e.log_id.index, bytes: encode_entry(e) })
             .collect();
+        let conditions = open_conditions(&entries);
         let mut state = self.state.lock();
         self.check_owner(&state)?;
         self.check_contiguous(&state, &entries)?;
@@ -142,8 +151,8 @@ impl Shared {
             }
             Err(error) => callback.io_completed(Err(io::Error::other(error))),
         });
-        self.submit_committed(&mut state);
-        self.engine.submit(LogOp::Append { replica: self.key, records, done });
+        let append = Append { first_index: first.index, records, conditions, done };
+        self.submit_confirmed(&mut state, append);
         Ok(())
     }
 
@@ -166,7 +175,10 @@ impl Shared {
 
     /// Submits the committed log id if it has changed. Called before writes that are needed anyway.
     pub(super) fn submit_committed(&self, state: &mut State) {
-        if std::mem::take(&mut state.committed_unsaved) {
+        // The followers can commit an entry that is still held here, and a start must find all entries up to this id.
+        let first_held = state.held.front().map_or(u64::MAX, |first| first.first_index);
+        let is_submitted = state.committed.is_none_or(|id| id.index < first_held);
+        if is_submitted && std::mem::take(&mut state.committed_unsaved) {
             let bytes = encode_message(&state.committed);
             self.engine.submit(LogOp::Committed { replica: self.key, bytes });
         }

@@ -80,6 +80,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.shared.wait_for_held().await;
         let (sender, done) = oneshot::channel();
         {
             let mut state = self.shared.state.lock();
@@ -123,6 +124,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        self.shared.wait_for_held().await;
         self.shared.truncate_after(last)
     }
 

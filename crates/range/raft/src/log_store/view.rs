@@ -6,6 +6,7 @@ use openraft::vote::RaftLeaderId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// A handle of one log, for the consensus instance that owns the log.
 #[derive(Clone)]
@@ -25,6 +26,11 @@ impl LogView {
         self.shared.flushed.subscribe()
     }
 
+    /// Cancelled when a provisional entry is withdrawn. The log is closed then, and the instance has to be replaced.
+    pub fn withdrawn(&self) -> CancellationToken {
+        self.shared.withdrawn.clone()
+    }
+
     /// Whether entries wait for their sync.
     pub fn has_unflushed(&self) -> bool {
         let last = self.shared.state.lock().last;
@@ -38,8 +44,12 @@ impl LogView {
 
     /// Whether the newest vote of this replica is for `leader`.
     pub fn has_voted_for(&self, leader: CommittedLeaderId) -> bool {
-        let vote = self.shared.state.lock().vote;
-        vote.is_some_and(|vote| vote.leader_id.to_committed() == leader)
+        self.voted_for() == Some(leader)
+    }
+
+    /// The candidate of the newest vote of this replica.
+    pub(crate) fn voted_for(&self) -> Option<CommittedLeaderId> {
+        self.shared.state.lock().vote.map(|vote| vote.leader_id.to_committed())
     }
 
     /// Whether a log that ends with `other` is behind this one, and needs none of the purged entries.

@@ -14,16 +14,21 @@
 //! responses by log id and not by number, so a request that was never sent needs no response. The commit of an urgent
 //! entry, which others wait for the follower to apply, is sent at once.
 //!
+//! A request with provisional entries carries their claims. Its acknowledgement confirms them, and if they are confirmed earlier, a
+//! notice follows it (`provisional.rs`).
+//!
 //! The size of requests without a response is limited: the leader waits for a slow follower, or one that
 //! catches up, instead of filling its own memory and the link, which all groups share.
 
 use super::ack_tracker::{AckTracker, SentRequest};
 use super::error::{malformed, rpc_error};
 use super::pacing::{Late, Pacing};
-use crate::entry_codec::{decode_message, encode_append};
+use crate::condition::{Condition, all_hold};
+use crate::entry_codec::{decode_message, encode_claimed, encode_notice};
 use crate::sender::{FrameHeader, FrameSink, FrameSource, PeerSender, SendError};
 use crate::types::{
     AppendEntriesRequest, Command, Entry, EntryPayload, LogId, RpcError, StreamAppendResult,
+    open_conditions,
 };
 use bytes::Bytes;
 use futures::future::OptionFuture;
@@ -47,7 +52,7 @@ const TIME_PER_MIB: Duration = Duration::from_secs(1);
 /// receiver of the transport may lag behind.
 pub(super) const UNANSWERED_BYTES_MAX: usize = 4 << 20;
 /// The same limit as a number of requests.
-const UNANSWERED_MAX: usize = 256;
+pub(super) const UNANSWERED_MAX: usize = 256;
 
 /// Receiver of a stream.
 pub(super) struct Peer {
@@ -68,6 +73,12 @@ struct Unanswered {
     sent_at: Instant,
     /// Whether the follower needs a sync for it.
     has_entries: bool,
+}
+
+/// A request with provisional entries, which has neither a response nor a notice yet.
+struct Claimed {
+    last_index: u64,
+    conditions: Vec<Condition>,
 }
 
 /// A replication stream. It is opened only when there is a first request, so that an idle leader does not
@@ -91,6 +102,8 @@ pub(super) struct AppendStream<I> {
     /// In the order of sending, which is also the order of the responses.
     unanswered: VecDeque<Unanswered>,
     unanswered_bytes: usize,
+    /// In the order of sending.
+    claimed: VecDeque<Claimed>,
     /// Time of the last progress.
     progressed_at: Instant,
     stuck_after: Duration,
@@ -105,6 +118,8 @@ enum Step {
     Response(Result<Bytes, SendError>),
     PeerClosed,
     Request(Option<AppendEntriesRequest>),
+    /// The entries up to this index are confirmed.
+    Confirmed(u64),
     Sent,
     SinkClosed,
     Alarm,
@@ -128,6 +143,7 @@ where
             source: None,
             unanswered: VecDeque::new(),
             unanswered_bytes: 0,
+            claimed: VecDeque::new(),
             progressed_at: Instant::now(),
             stuck_after,
             alarm: Box::pin(tokio::time::sleep(stuck_after)),
@@ -183,7 +199,13 @@ where
         }
         let Peer { header, acks, .. } = &self.peer;
         let sent = acks.before_request(header.to_replica, request);
-        let message = encode_append(request);
+        let conditions = open_conditions(&request.entries);
+        let mut claims: Vec<Bytes> = conditions.iter().map(Condition::claim).cloned().collect();
+        claims.dedup();
+        if let Some(last) = request.entries.last().filter(|_| !conditions.is_empty()) {
+            self.claimed.push_back(Claimed { last_index: last.log_id.index, conditions });
+        }
+        let message = encode_claimed(&claims, request);
         let bytes = message.len();
         let (sent_at, has_entries) = (Instant::now(), !request.entries.is_empty());
         self.unanswered.push_back(Unanswered { request: sent, bytes, sent_at, has_entries });
@@ -193,7 +215,12 @@ where
 
     fn take_response(&mut self, response: &Bytes) -> Result<StreamAppendResult, RpcError> {
         self.progressed_at = Instant::now();
-        let response = decode_message(response).map_err(|e| malformed(&e))?;
+        let response: StreamAppendResult = decode_message(response).map_err(|e| malformed(&e))?;
+        if let Ok(Some(stored)) = &response {
+            while let Some(claimed) = self.claimed.pop_front_if(|c| c.last_index <= stored.index) {
+                claimed.conditions.iter().for_each(Condition::confirm);
+            }
+        }
         if let Some(Unanswered { request, bytes, sent_at, has_entries }) =
             self.unanswered.pop_front()
         {
@@ -232,6 +259,10 @@ where
             return Ok(None);
         }
         loop {
+            // A follower drops the requests that still wait for a notice when this direction closes.
+            if self.requests.is_none() && self.waiting.is_none() && self.claimed.is_empty() {
+                self.sink = None;
+            }
             match self.step().await {
                 Step::Response(response) => {
                     return self.take_response(&response.map_err(rpc_error)?).map(Some);
@@ -248,11 +279,11 @@ where
                     self.requests = None;
                     self.progressed_at = Instant::now();
                     self.post_buffered();
-                    if self.waiting.is_none() {
-                        self.sink = None;
-                    }
                 }
-                Step::Sent if self.requests.is_none() => self.sink = None,
+                Step::Confirmed(index) => {
+                    self.claimed.pop_front();
+                    self.waiting = Some(encode_notice(index));
+                }
                 Step::Sent => {}
                 Step::Late => self.late = Some(self.peer.pacing.note_late()),
                 Step::Alarm => {
@@ -283,7 +314,7 @@ where
         let may_take =
             self.unanswered_bytes < UNANSWERED_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
         let late = OptionFuture::from(self.late_at().map(tokio::time::sleep_until));
-        let Self { requests, waiting, sink, source, alarm, .. } = self;
+        let Self { requests, waiting, sink, source, alarm, claimed, .. } = self;
         let Some(source) = source else { return Step::PeerClosed };
         let expects = !self.unanswered.is_empty() || sink.is_none();
         tokio::select! {
@@ -298,6 +329,7 @@ where
             request = next(requests), if waiting.is_none() && requests.is_some() && may_take => {
                 Step::Request(request)
             }
+            Some(index) = confirmed(claimed.front()), if waiting.is_none() => Step::Confirmed(index),
             () = alarm, if expects => Step::Alarm,
             Some(()) = late => Step::Late,
         }
@@ -312,6 +344,12 @@ async fn send(sink: &mut Option<FrameSink>, waiting: &mut Option<Bytes>) -> bool
     }
     // Taken only when the sink is ready: this future may be dropped while it waits.
     waiting.take().is_none_or(|frame| sink.as_mut().start_send(frame).is_ok())
+}
+
+/// The last index of `claimed`, when all of its entries are confirmed. `None` if one is withdrawn.
+async fn confirmed(claimed: Option<&Claimed>) -> Option<u64> {
+    let claimed = claimed?;
+    all_hold(&claimed.conditions).await.then_some(claimed.last_index)
 }
 
 /// The next request, unless they have ended.

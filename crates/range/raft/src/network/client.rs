@@ -10,11 +10,11 @@ use super::snapshot::DynSnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::metrics as names;
-use crate::sender::{FrameHeader, PeerSender};
+use crate::sender::{FrameHeader, PeerSender, SendError};
 use crate::types::{
     AppendEntriesRequest, AppendResult, BoxedSnapshot, Command, RaftVoteRequest, RpcError,
     Snapshot, SnapshotResponse, StreamingError, TransferLeaderRequest, TransferLeaderResponse,
-    TypeConfig, Vote, VoteResponse,
+    TypeConfig, Vote, VoteResponse, open_conditions,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -85,6 +85,10 @@ impl Network {
         request: AppendEntriesRequest,
         option: &RPCOption,
     ) -> Result<AppendResult, RpcError> {
+        // Only a stream can carry claims.
+        if !open_conditions(&request.entries).is_empty() {
+            return Err(rpc_error(SendError::Refused("an entry is provisional".into())));
+        }
         let sent = self.acks.before_request(self.to, &request);
         let response: AppendEntriesResponse =
             self.call(Method::AppendEntries, encode_append(&request), option.hard_ttl()).await?;

@@ -25,6 +25,7 @@ mod ignored_leader;
 mod lazy_requests;
 mod method;
 mod pacing;
+mod provisional;
 mod serve;
 mod snapshot;
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use super::ignored_leader::IgnoredLeader;
 use super::method::Method;
+use super::provisional::confirmed_requests;
+use crate::condition::CheckClaim;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::sender::{FrameSink, FrameSource};
@@ -9,7 +11,7 @@ use crate::types::{
     Entry, EntryPayload, Raft, StreamAppendResult, TransferLeaderRequest, TypeConfig, Vote,
 };
 use bytes::Bytes;
-use futures::{SinkExt, StreamExt, pin_mut, stream};
+use futures::{SinkExt, StreamExt, pin_mut};
 use isotherm_codec::Record;
 use openraft::storage::RaftStateMachine;
 use serde::Serialize;
@@ -118,42 +120,26 @@ fn needs_disk_space(entries: &[Entry]) -> bool {
 }
 
 /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it, or
-/// entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
+/// entries arrive for which `has_disk_space` is false. `check` gets the claims of provisional entries.
+/// Calls `taken` after each response of openraft.
 pub async fn serve_stream<S>(
     raft: &Raft<S>,
     ignored: Arc<IgnoredLeader>,
     source: FrameSource,
     mut sink: FrameSink,
     has_disk_space: impl Fn(&[Entry]) -> bool + Send + Sync + 'static,
+    check: CheckClaim,
     taken: impl Fn(),
 ) where
     S: RaftStateMachine<TypeConfig>,
 {
-    let requests =
-        stream::unfold((source, has_disk_space), |(mut source, has_disk_space)| async move {
-            let frame = match source.next().await? {
-                Ok(frame) => frame,
-                Err(error) => {
-                    tracing::debug!(error = %error, "replication stream ended with an error");
-                    return None;
-                }
-            };
-            match decode_append(&frame) {
-                Ok(request)
-                    if needs_disk_space(&request.entries) && !has_disk_space(&request.entries) =>
-                {
-                    tracing::debug!("{DISK_FULL}");
-                    None
-                }
-                Ok(request) => Some((request, (source, has_disk_space))),
-                Err(error) => {
-                    tracing::error!(error = %error, "append request cannot be decoded");
-                    None
-                }
-            }
-        });
-    let requests = requests
-        .take_while(move |request| std::future::ready(ignored.check(&request.vote).is_ok()));
+    let requests = confirmed_requests(source, check).take_while(move |request| {
+        let is_full = needs_disk_space(&request.entries) && !has_disk_space(&request.entries);
+        if is_full {
+            tracing::debug!("{DISK_FULL}");
+        }
+        std::future::ready(!is_full && ignored.check(&request.vote).is_ok())
+    });
     let responses = raft.stream_append(requests);
     pin_mut!(responses);
     while let Some(Ok(response)) = responses.next().await {

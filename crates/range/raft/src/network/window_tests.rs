@@ -74,7 +74,7 @@ fn id(index: u64) -> LogId {
 
 /// A request with one entry of 512 KiB.
 fn request(index: u64) -> AppendEntriesRequest {
-    let payload = EntryPayload::Normal(Command(Bytes::from(vec![1; 512 << 10])));
+    let payload = EntryPayload::Normal(Command::new(Bytes::from(vec![1; 512 << 10])));
     AppendEntriesRequest {
         vote: Vote::new_committed(1, 1),
         prev_log_id: Some(id(index - 1)),
@@ -154,7 +154,7 @@ async fn only_the_commit_of_an_urgent_entry_costs_a_request() {
 
 fn small_request(index: u64) -> AppendEntriesRequest {
     let mut request = request(index);
-    request.entries[0].payload = EntryPayload::Normal(Command(Bytes::new()));
+    request.entries[0].payload = EntryPayload::Normal(Command::new(Bytes::new()));
     request
 }
 

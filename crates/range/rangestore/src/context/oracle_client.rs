@@ -5,6 +5,7 @@ use super::enforcement::Enforcement;
 use super::oracle_lease::OracleLease;
 use crate::faults::Faults;
 use crate::metrics as names;
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_schema::Tables;
 use isotherm_types::{Fault, Timestamp};
@@ -37,6 +38,12 @@ pub trait TimestampSource: Send + Sync + 'static {
         None
     }
 
+    /// Begins to ask the other members about the [`issuer`](EarlyTimestamp::issuer) of early timestamps. The future ends if that
+    /// confirms all which it has issued before this call, and otherwise never.
+    fn confirm_issuer(&self, _issuer: &[u8]) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Makes the oracle record durably that rows have deadlines. `None`: it has done so.
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
         None
@@ -58,6 +65,8 @@ pub trait TimestampSource: Send + Sync + 'static {
 pub struct EarlyTimestamp {
     /// It may lie below timestamps of a newer oracle.
     pub ts: Timestamp,
+    /// With this, other nodes can confirm `ts` themselves ([`TimestampSource::confirm_issuer`]).
+    pub issuer: Option<Bytes>,
     /// Succeeds only if `ts` lies above all timestamps that were issued before its request. The round runs without being polled.
     pub confirmation: BoxFuture<'static, Result<(), OracleError>>,
 }
@@ -65,7 +74,7 @@ pub struct EarlyTimestamp {
 impl EarlyTimestamp {
     /// A timestamp whose round has succeeded already.
     pub fn confirmed(ts: Timestamp) -> Self {
-        Self { ts, confirmation: Box::pin(std::future::ready(Ok(()))) }
+        Self { ts, issuer: None, confirmation: Box::pin(std::future::ready(Ok(()))) }
     }
 }
 
@@ -134,6 +143,11 @@ impl OracleClient {
         Ok(early)
     }
 
+    /// See [`TimestampSource::confirm_issuer`].
+    pub fn confirm_issuer(&self, issuer: &[u8]) -> BoxFuture<'static, ()> {
+        self.source.confirm_issuer(issuer)
+    }
+
     async fn receive(
         &self,
         request: BoxFuture<'static, Result<Timestamp, OracleError>>,
@@ -143,7 +157,8 @@ impl OracleClient {
         Ok(ts)
     }
 
-    async fn within_timeout<T>(
+    /// Waits for the response to `request`, as long as a timestamp may take.
+    pub async fn within_timeout<T>(
         &self,
         request: BoxFuture<'static, Result<T, OracleError>>,
     ) -> Result<T, RangeError> {

@@ -155,7 +155,7 @@ mod tests {
             body: Body::Writes(WriteEntry { writes }),
         };
         let stored =
-            StoredEntry::of(entry(EntryPayload::Normal(Command(envelope.encode()))), 180_000);
+            StoredEntry::of(entry(EntryPayload::Normal(Command::new(envelope.encode()))), 180_000);
         assert_eq!(
             (stored.id, stored.kind, stored.ops),
             (EntryId { term: 3, index: 17 }, "writes", 20)
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn entry_of_unknown_software_is_reported() {
-        let stored = StoredEntry::of(entry(EntryPayload::Normal(Command(vec![9].into()))), 27);
+        let stored = StoredEntry::of(entry(EntryPayload::Normal(Command::new(vec![9].into()))), 27);
         assert_eq!(stored.kind, "unreadable");
         assert!(stored.error.is_some_and(|why| why.contains("cannot be decoded")));
         assert_eq!(StoredEntry::of(entry(EntryPayload::Blank), 26).kind, "blank");

@@ -4,7 +4,7 @@ use super::{Instance, Replica};
 use bytes::Bytes;
 use isotherm_raft::network::Method;
 use isotherm_raft::types::Entry;
-use isotherm_raft::{FrameHeader, FrameSink, FrameSource};
+use isotherm_raft::{CheckClaim, FrameHeader, FrameSink, FrameSource};
 use isotherm_types::NodeId;
 use std::sync::Arc;
 
@@ -71,6 +71,8 @@ impl Replica {
         let appended = || self.appended();
         let follower = Arc::clone(self);
         let has_disk_space = move |entries: &[Entry]| follower.has_space_for(entries);
-        instance.serve_stream(source, sink, Box::new(has_disk_space), &appended).await;
+        let ctx = self.ctx.clone();
+        let check: CheckClaim = Box::new(move |issuer: &[u8]| ctx.oracle.confirm_issuer(issuer));
+        instance.serve_stream(source, sink, Box::new(has_disk_space), check, &appended).await;
     }
 }

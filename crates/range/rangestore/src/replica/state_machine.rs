@@ -24,6 +24,7 @@ use isotherm_types::Fault;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::{SemaphorePermit, watch};
+use tokio_util::sync::CancellationToken;
 
 /// Size at which a batch is large: its apply would keep other tasks from their worker.
 const LARGE_BYTES: usize = 64 << 10;
@@ -44,6 +45,8 @@ pub struct RangeStateMachine {
     generation: u64,
     /// Index up to which this instance's log is durable here.
     flushed: watch::Receiver<u64>,
+    /// Cancelled if the rest of that log never will be.
+    withdrawn: CancellationToken,
     /// Entries up to this index are applied while the instance starts.
     replayed_index: u64,
 }
@@ -62,15 +65,18 @@ impl RangeStateMachine {
             replica,
             generation,
             flushed: log.view().flushed(),
+            withdrawn: log.view().withdrawn(),
             replayed_index: log.replayed_index(),
         }
     }
 
     /// Waits until the local log is durable up to `index`.
     async fn wait_until_durable(&mut self, index: u64) -> io::Result<()> {
-        let durable = self.flushed.wait_for(|flushed| *flushed >= index).await;
-        durable.map_err(|_| io::Error::other("the log of this replica was closed"))?;
-        Ok(())
+        let durable = self.flushed.wait_for(|flushed| *flushed >= index);
+        match self.withdrawn.run_until_cancelled(durable).await {
+            Some(Ok(_)) => Ok(()),
+            Some(Err(_)) | None => Err(io::Error::other("the log of this replica was closed")),
+        }
     }
 
     /// Applies `steps` together, or on a tight disk one by one: the cost of each depends on those before it.

@@ -1,5 +1,5 @@
 //! Supervises the consensus instance of a replica: reports changes of its leadership, and builds a new
-//! instance when it fails.
+//! instance when it fails or a provisional entry is withdrawn.
 
 use super::{Instance, Replica, finish_install, is_install_error};
 use crate::context::{StoreError, StoreEvent};
@@ -25,27 +25,28 @@ impl Replica {
         while !self.is_ending() {
             let Some(instance) = self.instance() else { return };
             let started = Instant::now();
-            let failed = self.watch_instance(&instance);
+            let withdrawn = instance.log.withdrawn();
+            let failed = withdrawn.run_until_cancelled(self.watch_instance(&instance));
             let Some(reason) = self.until_end(failed).await else { return };
             // A store that stops shuts the instance down, and `until_end` may see that first.
             if self.is_ending() {
                 return;
             }
             metrics::counter!(names::REPLICA_REBUILDS).increment(1);
-            if instance.log.is_damaged() {
-                self.found_damage(&reason);
-            }
-            tracing::warn!(
-                range_id = %self.range,
-                replica_id = %self.id,
-                generation = instance.generation,
-                reason,
-                "consensus instance failed, building a new one"
-            );
-            early_failures = if started.elapsed() > STABLE_AFTER { 0 } else { early_failures + 1 };
-            let pause = BACKOFF.pause(early_failures);
-            if self.until_end(tokio::time::sleep(pause)).await.is_none() {
-                return;
+            if let Some(reason) = reason.filter(|_| !withdrawn.is_cancelled()) {
+                self.report_failure(&instance, &reason);
+                let is_early = started.elapsed() <= STABLE_AFTER;
+                early_failures = if is_early { early_failures + 1 } else { 0 };
+                let pause = BACKOFF.pause(early_failures);
+                if self.until_end(tokio::time::sleep(pause)).await.is_none() {
+                    return;
+                }
+            } else {
+                tracing::warn!(
+                    range_id = %self.range,
+                    "the meta service has not confirmed the timestamp of an entry: this replica drops it and gives up its leadership"
+                );
+                self.ctx.events.publish(StoreEvent::LeaderChanged { range: self.range });
             }
             if let Err(error) = self.rebuild(Some(&instance)).await {
                 tracing::error!(range_id = %self.range, error = %error, "cannot rebuild a consensus instance");
@@ -54,6 +55,19 @@ impl Replica {
                 }
             }
         }
+    }
+
+    fn report_failure(self: &Arc<Self>, instance: &Instance, reason: &str) {
+        if instance.log.is_damaged() {
+            self.found_damage(&reason);
+        }
+        tracing::error!(
+            range_id = %self.range,
+            replica_id = %self.id,
+            generation = instance.generation,
+            reason,
+            "consensus instance failed, building a new one"
+        );
     }
 
     /// Reports changes of the leadership until the instance fails. Returns the reason.

@@ -37,6 +37,10 @@ pub struct Oracle {
     pub is_down: AtomicBool,
     /// The next leased timestamp of a deposed oracle; 0: there is none.
     deposed_next: AtomicU64,
+    /// Whether the rounds of early timestamps fail, as when the meta leader has crashed.
+    pub fails_rounds: AtomicBool,
+    /// Whether the members do not answer the checks of followers.
+    pub hides_votes: AtomicBool,
 }
 
 impl Oracle {
@@ -73,10 +77,19 @@ impl TimestampSource for Oracle {
     fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
         let is_deposed = self.deposed_next.load(Ordering::SeqCst) != 0;
         let ts = self.leased_timestamp();
+        let fails = is_deposed || self.fails_rounds.load(Ordering::SeqCst);
         let confirmation = Box::pin(async move {
-            if is_deposed { Err(OracleError("it was replaced".to_owned())) } else { Ok(()) }
+            if fails { Err(OracleError("it was replaced".to_owned())) } else { Ok(()) }
         });
-        Box::pin(async move { Ok(EarlyTimestamp { ts: ts.await?, confirmation }) })
+        let issuer = Some(Bytes::from(if is_deposed { "deposed" } else { "leading" }));
+        Box::pin(async move { Ok(EarlyTimestamp { ts: ts.await?, issuer, confirmation }) })
+    }
+
+    fn confirm_issuer(&self, issuer: &[u8]) -> BoxFuture<'static, ()> {
+        match issuer == b"leading" && !self.hides_votes.load(Ordering::SeqCst) {
+            true => Box::pin(std::future::ready(())),
+            false => Box::pin(std::future::pending()),
+        }
     }
 
     fn is_down(&self) -> bool {
@@ -154,6 +167,8 @@ impl Cluster {
             net: Arc::default(),
             oracle: Arc::new(Oracle {
                 deposed_next: AtomicU64::new(0),
+                fails_rounds: AtomicBool::new(false),
+                hides_votes: AtomicBool::new(false),
                 next: AtomicU64::new(1),
                 gate: Arc::default(),
                 is_down: AtomicBool::new(false),

@@ -24,9 +24,8 @@ const ROUND_TRIP: Duration = Duration::from_millis(80);
 /// The starts of the two ranges. All events add to one counter, which is the first key of the second range.
 const EVENTS: &str = "events/";
 const COUNTER: &str = "used/";
-/// A name, the prefix of the events' keys, and the largest mean wait in round trips. A quorum of the meta service precedes a lone
-/// Commit, and runs beside a Prepare.
-const LAYOUTS: [(&str, &str, f64); 2] = [("one range", COUNTER, 2.2), ("two ranges", EVENTS, 2.35)];
+/// A name, the prefix of the events' keys, and the largest mean wait in round trips. Each entry that an event waits for takes one.
+const LAYOUTS: [(&str, &str, f64); 2] = [("one range", COUNTER, 1.2), ("two ranges", EVENTS, 2.35)];
 /// Number of events that are sent one after the other.
 const ALONE: u32 = 15;
 /// Number of events that begin at random times within [`LOAD_MS`]: 300 per second.

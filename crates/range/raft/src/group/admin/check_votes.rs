@@ -5,6 +5,7 @@
 //!
 //! A round of openraft asks every member, and waits for the heartbeat before it. These checks do neither.
 
+use super::configure::Configuration;
 use crate::consensus::Instance;
 use crate::group::applied::StateMachine;
 use crate::group::method::GroupMethod;
@@ -46,6 +47,23 @@ impl<M: StateMachine> Group<M> {
                 }
             }
         }
+    }
+
+    /// The term and the member of the newest vote of this member. `None` if it may have lost a later one.
+    pub fn newest_vote(&self) -> Option<(u64, NodeId)> {
+        let instance = self.running().ok()?;
+        let vote = instance.log.voted_for().filter(|vote| self.has_voted_for(&instance, *vote))?;
+        Some((vote.term, NodeId(vote.node_id)))
+    }
+
+    /// The other voters, if the newest vote of this member is for itself in `term`. Anyone who then finds the same vote at enough of
+    /// them for a quorum knows that no later leader was elected before this call. `None` also while the members change.
+    pub fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
+        let Configuration { voters, .. } = self.configuration();
+        let [voters] = &voters[..] else { return None };
+        let others = voters.iter().copied().filter(|id| *id != self.member);
+        let is_own = self.newest_vote() == Some((term, self.member));
+        (is_own && voters.contains(&self.member)).then(|| others.collect())
     }
 
     /// The fewest other voters that form a quorum with this leader, and the longest of their round trips. `None` while the

@@ -6,6 +6,7 @@ use crate::consensus::ReadIndexError;
 use crate::group::applied::StateMachine;
 use crate::group::{Group, GroupError};
 use isotherm_types::ReplicaId;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -34,11 +35,21 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// Begins a transfer, and returns whether it did. The lease ends first, because it does not prevent that election.
-    pub(in crate::group) async fn hand_over(&self, instance: &Instance, target: u64) -> bool {
-        self.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
-        let began = instance.transfer_leader(ReplicaId(target)).await;
-        // openraft acts on its current term.
-        self.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
+    pub(in crate::group) async fn hand_over(&self, instance: &Arc<Instance>, target: u64) -> bool {
+        let (term, patience) = (instance.term(), self.timing.heartbeat_timeout());
+        self.handed_over_term.fetch_max(term, Ordering::AcqRel);
+        let leader = instance.clone();
+        // In a task of its own, because the lease does not return if the caller gives up.
+        let began = self.tasks.spawn(async move {
+            // Early timestamps can be confirmed only until the election, and their entries would be withdrawn. One round gives them time.
+            let _ = tokio::time::timeout(patience, leader.read_index(Duration::ZERO, None)).await;
+            leader.term() == term && leader.transfer_leader(ReplicaId(target)).await
+        });
+        let began = began.await.unwrap_or(false);
+        if began {
+            // openraft acts on its current term.
+            self.handed_over_term.fetch_max(instance.term(), Ordering::AcqRel);
+        }
         began
     }
 

@@ -28,7 +28,7 @@ impl<M: StateMachine> Group<M> {
         let leadership = expected_term.map(|term| CommittedLeaderId { term, node_id });
         loop {
             let instance = self.running()?;
-            let entry = instance.propose(Command(command.clone()), leadership, false).await;
+            let entry = instance.propose(Command::new(command.clone()), leadership, false).await;
             let applied = entry.map_err(|_| GroupError::Indeterminate)?.applied();
             let outcome = tokio::time::timeout(timeout * 4, applied).await;
             match outcome.map_err(|_| GroupError::Indeterminate)? {

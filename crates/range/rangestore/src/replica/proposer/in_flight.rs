@@ -64,6 +64,11 @@ impl InflightEntries {
         self.window.lock().set_round_trip(round_trip);
     }
 
+    /// Whether that round trip is a good part of the time that entries take.
+    pub fn is_link_slow(&self) -> bool {
+        self.window.lock().is_link_slow()
+    }
+
     /// Waits until an entry may begin with the `buffered` writes and those that `queued` counts. Supports one
     /// waiter.
     pub async fn may_begin(

@@ -50,6 +50,7 @@ use crate::context::{BaseTime, RangeError};
 use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
 use in_flight::InflightEntries;
+use isotherm_raft::Condition;
 use isotherm_raft::consensus::{ProposeError, ProposedEntry};
 use isotherm_raft::types::{Command, CommittedLeaderId};
 use isotherm_rangestate::command::{Body, Envelope, NotApplied, RangeReply, WriteRequest};
@@ -71,6 +72,8 @@ const RAISE_RETRY_AFTER: Duration = Duration::from_millis(100);
 struct ProposalContext {
     number: BatchNumber,
     ts: Timestamp,
+    /// Present if `ts` is not confirmed yet, which makes the entry provisional.
+    condition: Option<Condition>,
     leadership: CommittedLeaderId,
     instance: Arc<Instance>,
     /// Timers of the writes of the entry.
@@ -209,7 +212,8 @@ impl Proposer {
     }
 
     /// Adds a batch to `pending` and requests its timestamp, under the current leadership. With `lease_above`, a leased
-    /// timestamp above that one may do: if leases are trusted, or if no write `needs_round`.
+    /// timestamp above that one may do: if leases are trusted, or if no write `needs_round`. On a slow link the entry is then
+    /// provisional instead.
     async fn prepare<'a>(
         &mut self,
         keys: impl Iterator<Item = &'a [u8]>,
@@ -236,21 +240,39 @@ impl Proposer {
         let accepts_lease = (self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce))
             && (ctx.trusts_leases() || !needs_round);
         let is_confirmed = !needs_round && ctx.reads_by_quorum();
-        let mut lease_above = lease_above.filter(|_| accepts_lease);
+        let mut is_provisional = lease_above.is_some() && replica.proposes_provisionally();
+        let mut lease_above = lease_above.filter(|_| accepts_lease && !is_provisional);
         loop {
+            let mut condition = None;
             let ts = match lease_above.take() {
                 Some(above) => ctx.oracle.leased_timestamp(above, is_confirmed, &ctx.faults).await,
+                None if std::mem::take(&mut is_provisional) => {
+                    // Boxed, so that the entries of a fast link do not carry this future.
+                    Box::pin(replica.provisional_timestamp()).await.map(|(ts, unless_confirmed)| {
+                        condition = unless_confirmed;
+                        ts
+                    })
+                }
                 None => ctx.oracle.timestamp().await,
             };
             match ts {
                 // An entry whose timestamp is not above the last proposed one would be a no-op.
                 Ok(ts) if ts <= self.last_proposed => continue,
                 Ok(ts) => {
-                    self.confirmed = tenure;
+                    if condition.is_none() {
+                        self.confirmed = tenure;
+                    }
                     replica.pending.set_ts(number, ts);
                     replica.ctx.faults.after_timestamp().await;
                     let timers = Vec::new();
-                    return Ok(ProposalContext { number, ts, leadership, instance, timers });
+                    return Ok(ProposalContext {
+                        number,
+                        ts,
+                        condition,
+                        leadership,
+                        instance,
+                        timers,
+                    });
                 }
                 Err(error) => {
                     replica.pending.finish(number);
@@ -349,7 +371,7 @@ impl Proposer {
             flags: 0,
             body,
         };
-        let command = Command(envelope.encode());
+        let command = Command::new(envelope.encode()).provided(context.condition.clone());
         if let Body::Writes(entry) = envelope.body {
             *kept = entry.writes;
         } else {

@@ -24,8 +24,8 @@ pub struct History {
     /// The keys of each write, and its timestamp if it was acknowledged.
     writes: Vec<(Vec<Key>, Option<Timestamp>)>,
     snapshots: Vec<Snapshot>,
-    /// Timestamps of acknowledged writes, each with one that was issued before the write began.
-    ordered: Vec<(Timestamp, Timestamp)>,
+    /// Keys of writes, each with a timestamp that was issued before the write began.
+    ordered: Versions,
 }
 
 /// What the leader of `span` has served for the timestamp `at`.
@@ -86,7 +86,7 @@ impl History {
         issued: Timestamp,
     ) -> bool {
         let acknowledged = self.write(leader, &[prefix]).await;
-        self.ordered.extend(acknowledged.map(|ts| (ts, issued)));
+        self.ordered.extend(self.writes.last().map(|(keys, _)| (keys[0].clone(), issued)));
         acknowledged.is_some()
     }
 
@@ -112,11 +112,12 @@ impl History {
 
     /// Fails if the cluster has broken a promise. Call it after the repair.
     pub async fn check(&self, client: &Client) -> anyhow::Result<()> {
-        for (ts, issued) in &self.ordered {
-            ensure!(ts > issued, "a write was acknowledged at {ts}, but began after {issued}");
-        }
         let end = wait_for("a timestamp", async || anyhow::Ok(client.timestamp().await?)).await?;
         let all = wait_for("a scan", async || rows_at(client, KeyRange::all(), end).await).await?;
+        for (key, issued) in &self.ordered {
+            let below = all.iter().find(|row| row.0 == *key && row.1 <= *issued);
+            ensure!(below.is_none(), "the write {below:?} began after {issued}");
+        }
         for (keys, acknowledged) in &self.writes {
             let ts_of = |key: &Key| all.iter().find(|row| row.0 == *key).map(|row| row.1);
             let found: Vec<_> = keys.iter().map(ts_of).collect();

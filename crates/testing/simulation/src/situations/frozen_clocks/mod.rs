@@ -8,6 +8,7 @@ mod history;
 mod plot;
 
 use super::quiet_cluster::QuietCluster;
+use crate::network::Quality;
 use crate::operator::{Operator, wait_for};
 use crate::planned::Planned;
 use crate::system;
@@ -82,6 +83,10 @@ async fn start(operator: &Operator) -> anyhow::Result<()> {
 /// Builds `plot` until it comes about, and checks every attempt. Returns the number of acknowledged writes of the last one.
 async fn check(plot: Plot, cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<usize> {
     cluster.client.admin().set_setting("read.confirm", plot.read_confirm()).await?;
+    let quality = Quality { delay: plot.node_delay(), lost_percent: 0 };
+    let nodes = || cluster.nodes.iter().map(|node| node.host);
+    let ways = nodes().flat_map(|from| nodes().map(move |to| ((from, to), quality)));
+    cluster.control.send(Event::Degrade(ways.collect()));
     sleep(SETTLE).await;
     let mut misses = Vec::new();
     for _ in 0..ATTEMPTS_MAX {

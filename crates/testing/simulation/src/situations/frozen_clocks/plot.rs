@@ -34,6 +34,8 @@ const WRITE_MAX: Duration = Duration::from_millis(80);
 const ALONE_MAX: Duration = Duration::from_secs(1);
 /// Time in which an event happens, and a node notices it.
 const PAUSE: Duration = Duration::from_millis(5);
+/// Delay of a link that counts as slow, and on which a transaction still ends within [`WRITE_MAX`].
+const SLOW_LINK: Duration = Duration::from_millis(3);
 /// Interval of the heartbeats of a node.
 const HEARTBEAT_MS: u64 = 500;
 
@@ -48,14 +50,26 @@ pub enum Plot {
     Return,
     /// It was paused together with the deposed leader and all of their clocks, and writes.
     Pause,
+    /// The same, on slow links between the nodes, where the entry is provisional.
+    Provisional,
 }
 
 impl Plot {
-    pub const ALL: [Self; 4] = [Self::Commit, Self::Takeover, Self::Return, Self::Pause];
+    pub const ALL: [Self; 5] =
+        [Self::Commit, Self::Takeover, Self::Return, Self::Pause, Self::Provisional];
 
     /// The value of `read.confirm` that it needs.
     pub fn read_confirm(self) -> &'static str {
-        if self == Self::Pause { "quorum" } else { "lease" }
+        if self.pauses() { "quorum" } else { "lease" }
+    }
+
+    /// What every message between two nodes takes.
+    pub fn node_delay(self) -> Duration {
+        if self == Self::Provisional { SLOW_LINK } else { Duration::ZERO }
+    }
+
+    fn pauses(self) -> bool {
+        matches!(self, Self::Pause | Self::Provisional)
     }
 
     /// Leaves the faults in place. An error only says why the plot has not come about.
@@ -84,11 +98,13 @@ impl Plot {
         history.write(&primary, &[PRIMARY, OTHER]).await.context("no commit before the cut")?;
         sleep_until(cut_at).await;
         isolate(cluster, old, &others).await?;
-        if self == Self::Pause {
+        if self.pauses() {
             let at = pause_until_successor(cluster, [old, stale.host], &others).await?;
             let offered = timestamp_of(&connect(old)?).await;
             ensure!(offered.is_some_and(|ts| ts < at), "the deposed leader has given up too early");
-            ensure!(history.write_after(&primary, PRIMARY, at).await, "the write is refused");
+            let is_acknowledged = history.write_after(&primary, PRIMARY, at).await;
+            // A fast link waits for a timestamp of the successor, and a provisional entry is withdrawn.
+            ensure!(is_acknowledged == (self == Self::Pause), "acknowledged: {is_acknowledged}");
             return Ok(());
         }
         let at = first_timestamp(&others).await?;
