@@ -177,7 +177,10 @@ fn frozen_clocks_find_each_broken_rule_of_leased_timestamps() {
         ("lease-reads", "Return: the snapshot at"),
         ("lease-takeover", "Takeover: the snapshot at"),
         ("lease-prepares", "Commit: a transaction is not atomic"),
-        ("write-confirmation", "Pause: a write was acknowledged at"),
+        ("write-confirmation", "began after"),
+        ("withdrawal", "Provisional: the write"),
+        ("issuer-votes", "Provisional: the write"),
+        ("fresh-votes", "Provisional: the write"),
     ] {
         let output = text(&seeds(&["--without", rule, "--count", "2", "--keep-going"]));
         assert!(output.contains(report), "{rule}: {output}");

@@ -1,7 +1,9 @@
-//! A life without faults that counts the round trips of usage events and totals, whose leaders are all in the zone of the meta leader.
+//! A life that counts the round trips of usage events and totals, whose leaders are all in the zone of the meta leader. That leader
+//! then moves and crashes, which must cost no range its leader.
 
 use super::kind::ZoneFault;
 use super::layout::{MEMBERS, Placed, ZONES, zone_of_node};
+use crate::disk::Crash;
 use crate::leaders::Leaders;
 use crate::operator::{Operator, wait_for};
 use crate::planned::Planned;
@@ -9,12 +11,12 @@ use crate::world::{Event, FIRST_NODE};
 use anyhow::{Context, ensure};
 use fastrand::Rng;
 use futures::FutureExt;
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use isotherm_client::aggregate::QueryText;
 use isotherm_client::{Action, AggregateOptions, Client, TransactOutcome};
 use isotherm_jepsen::cluster_target::Timeouts;
 use isotherm_jepsen::lives::Summary;
-use isotherm_types::{Key, KeyRange};
+use isotherm_types::{Key, KeyRange, NodeId};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -34,6 +36,9 @@ const LOAD_MS: u64 = 1_000;
 /// Number of totals of each kind, and their largest mean wait in round trips.
 const TOTALS: u32 = 10;
 const TOTAL_TRIPS_MAX: f64 = 1.3;
+
+/// Time in which a range that has withdrawn an entry gets another leader, and reports it.
+const ELECTION: Duration = Duration::from_secs(6);
 
 /// Runs a life. It fails if events or totals wait for more than their round trips.
 pub fn live(seed: u64) -> anyhow::Result<Summary> {
@@ -55,7 +60,8 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
             let operator = Operator { client, control, members: MEMBERS.to_vec() };
             gather_leaders(&operator).boxed_local().await.context("at the start")?;
             let events = count(&operator.client, &mut rng).boxed_local().await?;
-            count_totals(&operator.client).boxed_local().await.map(|()| events)
+            count_totals(&operator.client).boxed_local().await?;
+            replace_meta_leader(&operator, &mut rng).boxed_local().await.map(|()| events)
         })
     })
 }
@@ -124,6 +130,32 @@ async fn count_totals(client: &Client) -> anyhow::Result<()> {
         eprintln!("{kind}: {trips:.2} round trips");
         ensure!(trips <= TOTAL_TRIPS_MAX, "{kind} waits for {trips:.2} round trips");
     }
+    Ok(())
+}
+
+/// Moves the meta leader away and back, and then kills it, each while provisional entries are in flight.
+async fn replace_meta_leader(operator: &Operator, rng: &mut Rng) -> anyhow::Result<()> {
+    let (client, leaders) = (&operator.client, Leaders::new(operator.client.clone()));
+    let near = leaders.of_meta().await.context("no meta leader is known")?;
+    let far = MEMBERS.into_iter().find(|member| *member != near).context("no other member")?;
+    let range_leader = async || anyhow::Ok(leaders.of_key(COUNTER).await?.leader);
+    let before = range_leader().await?;
+    for successor in [Some(far), Some(near), None] {
+        let replace = async {
+            sleep(Duration::from_millis(LOAD_MS / 2)).await;
+            let Some(member) = successor.map(|host| NodeId(host.into())) else {
+                operator.control.send(Event::Kill(near, Crash::Process));
+                return Ok(());
+            };
+            let transfer = async || anyhow::Ok(client.admin().transfer_meta_leader(member).await?);
+            wait_for("a handover", transfer).await.map(drop)
+        };
+        try_join(under_load(client, COUNTER, rng), replace).await?;
+        sleep(ELECTION).await;
+        let after = range_leader().await?;
+        ensure!(after == before, "the meta leader left for {successor:?}, and a range lost its leader");
+    }
+    operator.control.send(Event::Start(near));
     Ok(())
 }
 
