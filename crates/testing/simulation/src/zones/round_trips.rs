@@ -153,7 +153,10 @@ async fn replace_meta_leader(operator: &Operator, rng: &mut Rng) -> anyhow::Resu
         try_join(under_load(client, COUNTER, rng), replace).await?;
         sleep(ELECTION).await;
         let after = range_leader().await?;
-        ensure!(after == before, "the meta leader left for {successor:?}, and a range lost its leader");
+        ensure!(
+            after == before,
+            "the meta leader left for {successor:?}, and a range lost its leader"
+        );
     }
     operator.control.send(Event::Start(near));
     Ok(())
