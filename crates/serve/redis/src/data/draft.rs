@@ -195,20 +195,25 @@ impl Draft {
     }
 
     /// Returns the conflict, if a row has changed since it was read. Then nothing was written.
-    pub async fn commit(mut self) -> Result<Option<Conflict>, Reply> {
+    pub async fn commit(self) -> Result<Option<Conflict>, Reply> {
+        self.try_commit().await.map_err(write_error)
+    }
+
+    /// As [`Self::commit`], for a caller that tells errors apart.
+    pub async fn try_commit(mut self) -> Result<Option<Conflict>, GatewayError> {
         if self.writes.is_empty() {
             return Ok(None);
         }
         self.forget_prefetched();
-        let actions = self.actions().map_err(write_error)?;
-        match self.gateway.transact(Authorized::join(actions, true)).await.map_err(write_error)? {
+        let actions = self.actions()?;
+        match self.gateway.transact(Authorized::join(actions, true)).await? {
             TransactOutcome::Committed { .. } => Ok(None),
             TransactOutcome::GuardFailed(failed) => {
                 let (is_written, took) =
                     (self.writes.contains_key(&failed.key), self.started.elapsed());
                 Ok(Some(Conflict { row: failed.key, is_written, took }))
             }
-            _ => Err(write_error(unexpected_outcome())),
+            _ => Err(unexpected_outcome()),
         }
     }
 

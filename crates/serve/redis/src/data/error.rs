@@ -32,6 +32,11 @@ pub fn is_too_large(error: &GatewayError) -> bool {
     kind_of(error) == Some(ErrorKind::TooLarge)
 }
 
+/// Whether a declared table has refused one of the writes, so that the others could succeed without it.
+pub fn is_violation(error: &GatewayError) -> bool {
+    matches!(error, GatewayError::Failed(error) if error.violation().is_some())
+}
+
 pub fn kind_of(error: &GatewayError) -> Option<ErrorKind> {
     if let GatewayError::Failed(error) = error { Some(error.kind) } else { None }
 }

@@ -33,7 +33,7 @@ pub use bulk::Bulk;
 pub use contention::{Conflict, Contention};
 pub use database::{Database, may_write};
 pub use draft::Draft;
-pub use error::{error_reply, is_not_applied, is_too_large};
+pub use error::{error_reply, is_not_applied, is_too_large, is_violation};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};

@@ -6,10 +6,10 @@ use super::shares::{Pool, Quotas, Share, User, user_of};
 use super::stalls::{PATIENCE, Run, Stall, Stalls};
 use super::task::{Task, declared_rows, first_row};
 use super::threads::{Threads, busy, not_applied};
-use crate::data::{Conflict, Contention, Database, Draft, TIMEOUT};
+use crate::data::{Conflict, Contention, Database, Draft, TIMEOUT, error_reply, is_violation};
 use crate::resp::Reply;
 use bytes::Bytes;
-use isotherm_gateway::Gateway;
+use isotherm_gateway::{Gateway, GatewayError};
 use isotherm_memory::ByteBudget;
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
@@ -271,7 +271,11 @@ impl Groups {
                 requeue(done, &mut taken.jobs);
                 return Ok(Some(conflict));
             }
+            Err(error) if is_violation(&error) && script_count(&done) > 1 => {
+                divide(done, &mut taken.jobs);
+            }
             Err(error) => {
+                let error = error_reply(error, true);
                 done.into_iter()
                     .for_each(|(job, replies)| job.end(Ok(vec![error.clone(); replies.len()])));
             }
@@ -409,9 +413,9 @@ async fn commit(
     gateway: &Gateway,
     reply_bytes: usize,
     running: Share,
-) -> Result<Option<Conflict>, Reply> {
+) -> Result<Option<Conflict>, GatewayError> {
     let _held = gateway.try_reserve(draft.commit_bytes() + reply_bytes, 0).map_err(|_| running);
-    draft.commit().await
+    draft.try_commit().await
 }
 
 /// Queues the scripts of a group again after a conflict. One that keeps conflicting on a key of its own must not
@@ -427,6 +431,20 @@ fn requeue(done: Done, jobs: &mut VecDeque<Job>) {
             job.tasks.truncate(job.tasks.len().div_ceil(2));
         }
         jobs.push_back(job);
+    }
+}
+
+fn script_count(done: &Done) -> usize {
+    done.iter().map(|(_, replies)| replies.len()).sum()
+}
+
+/// Queues the scripts of a group again in halves, until the one whose write a table refuses is alone.
+fn divide(done: Done, jobs: &mut VecDeque<Job>) {
+    let half = done.len().div_ceil(2);
+    for (mut job, replies) in done.into_iter().rev() {
+        job.group_max = half;
+        job.tasks.truncate(replies.len().div_ceil(2));
+        jobs.push_front(job);
     }
 }
 
