@@ -93,6 +93,10 @@ impl KeyState {
         self.current.as_ref()?.expires_at
     }
 
+    fn visible(&self) -> Option<Row> {
+        self.current.as_ref()?.visible()
+    }
+
     fn memory(&self, key: &[u8]) -> usize {
         key.len() + self.current.as_ref().map_or(0, |version| version.value.len()) + ROW_BYTES
     }
@@ -254,18 +258,27 @@ impl Overlay {
         Ok(self.rows.get_mut(user_key).expect("inserted above"))
     }
 
+    /// What `read` finds in the state of a key. Nearly every key was read ahead, and `key_state` would look it up twice.
+    #[inline]
+    fn look<T>(&mut self, user_key: &[u8], read: impl FnOnce(&KeyState) -> T) -> Result<T> {
+        match self.rows.get(user_key) {
+            Some(key_state) => Ok(read(key_state)),
+            None => Ok(read(self.key_state(user_key)?)),
+        }
+    }
+
     /// The newest version, pending writes included, whatever its deadline; `None` for a tombstone.
     pub fn get(&mut self, user_key: &[u8]) -> Result<Option<Row>> {
-        Ok(self.key_state(user_key)?.current.as_ref().and_then(Version::visible))
+        self.look(user_key, KeyState::visible)
     }
 
     /// The newest version as a write at `ts` finds it: an expired one is deleted first, as by [`Overlay::expire`].
     pub fn get_at_write(&mut self, user_key: &Key, ts: Timestamp) -> Result<Option<Row>> {
-        let key_state = self.key_state(user_key)?;
-        if key_state.deadline().is_some_and(|deadline| deadline <= ts) {
+        let row = self.look(user_key, KeyState::visible)?;
+        if row.as_ref().and_then(|row| row.expires_at).is_some_and(|deadline| deadline <= ts) {
             return self.expire(user_key, ts).map(|_| None);
         }
-        Ok(key_state.current.as_ref().and_then(Version::visible))
+        Ok(row)
     }
 
     /// Deletes a row at its deadline, if that is at or below `now`. Returns whether it did. The key must not be
@@ -301,8 +314,10 @@ impl Overlay {
 
     /// Size of the newest value in bytes, pending writes included; 0 if there is none.
     pub fn value_bytes(&mut self, user_key: &[u8]) -> Result<u64> {
-        let current = self.key_state(user_key)?.current.as_ref();
-        Ok(current.filter(|v| v.kind == Kind::Value).map_or(0, |v| v.value.len() as u64))
+        self.look(user_key, |key_state| {
+            let current = key_state.current.as_ref();
+            current.filter(|v| v.kind == Kind::Value).map_or(0, |v| v.value.len() as u64)
+        })
     }
 
     /// Sets a string without a deadline, or removes it (`None`).
