@@ -250,7 +250,7 @@ impl Connection {
     /// The stream to `node` that carries requests like `body`.
     fn link(&self, node: NodeId, body: &range_request::Body) -> Result<Arc<NodeLink>, String> {
         let traffic = match body {
-            range_request::Body::Step(_) => Traffic::Steps,
+            range_request::Body::Step(_) | range_request::Body::StepPart(_) => Traffic::Steps,
             range_request::Body::Scripts(_) => Traffic::Scripts,
             range_request::Body::ReadChanges(_)
             | range_request::Body::AwaitChanges(_)

@@ -122,8 +122,8 @@ pub use request::{
 };
 #[doc(hidden)]
 pub use request::{
-    Concurrent, DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader,
-    StatementMemory, check_transactions,
+    Concurrent, DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RoutedStep,
+    RowReader, StatementMemory, StepResponse, check_transactions,
 };
 pub use request::{Executed, Insert, RowOutcome};
 pub use size_limit::SizeLimit;

@@ -1,11 +1,12 @@
 //! Sends the steps of transactions to the leaders of their ranges.
 
-use crate::grouped_writes::{GroupedWrites, WriteGrouper, fits_group};
+use crate::grouped_writes::{GroupedWrites, WriteGrouper, fits_group, rounded_ms};
 use crate::oracle::OracleStream;
+use crate::sent_step;
 use crate::wire_errors::wire_error;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use isotherm_client::Client;
+use isotherm_client::{Client, RoutedStep, StepResponse};
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestate::txn::{StepReply, TxnStep};
@@ -13,7 +14,9 @@ use isotherm_rangestore::{
     Op, OpResult, Progress, RangeError, Store, TimestampSource, WriteOutcome, WriteRequest,
 };
 use isotherm_txn::{Outgoing, Ranges, Sent, StepError};
+use isotherm_types::limits::{PART_STEP_BYTES_MAX, PART_TRANSACTIONS_MAX};
 use isotherm_types::{Key, KeyRange, Mark, RangeId, Timestamp, fault};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -42,11 +45,10 @@ fn holds_keys(step: &TxnStep) -> bool {
 }
 
 impl StepSender {
-    /// The range of `step` and its version, if this node leads it. Such a step needs no message.
-    fn own_range(&self, step: &TxnStep) -> Option<(RangeId, u64)> {
+    /// The range of `step` and its version, if its route is cached.
+    fn known_range(&self, step: &TxnStep) -> Option<(RangeId, u64)> {
         let (lowest, highest) = bounds(step);
-        let range = self.client.known_range_between(lowest, highest);
-        range.filter(|(range, _)| self.store.serves(*range))
+        self.client.known_range_between(lowest, highest)
     }
 
     /// Writes steps to a range of this node, with one place in its queue.
@@ -112,23 +114,43 @@ impl StepSender {
 
     /// Sends `step` through the client of this node.
     async fn forward(&self, step: &TxnStep, timeout: Duration) -> Replied {
-        let (lowest, highest) = bounds(step);
-        let encoded = crate::sent_step::encode(step);
-        let (reply, mut is_in_doubt) =
-            self.client.send_step(lowest, highest, encoded, holds_keys(step), timeout).await;
-        self.store.note_remote_reply(step);
-        let reply = match reply {
-            Ok(Some((reply, ts))) => match isotherm_codec::decode::<StepReply, _>(&reply) {
-                Ok(reply) => Ok((reply, ts)),
-                Err(error) => {
-                    is_in_doubt = true;
-                    Err(StepError::Failed(WireError::new(Code::Internal, error.to_string())))
-                }
-            },
-            Ok(None) => Err(StepError::Regroup),
-            Err(error) => Err(StepError::Failed(error)),
+        decoded(self.client.send_step(routed(step), timeout).await)
+    }
+
+    /// Sends `steps` to the range of another node, in one request. If there are several, each [`fits_part`].
+    async fn forward_part(&self, steps: Vec<(RoutedStep, Outgoing)>) {
+        let timeout = steps.iter().map(|(_, outgoing)| outgoing.timeout).min().unwrap_or_default();
+        let replied = |outgoing: Outgoing, response: StepResponse| {
+            outgoing.reply(self.sent(decoded(response)));
         };
-        (reply, is_in_doubt)
+        self.client.send_steps(steps, timeout, &replied).await;
+    }
+}
+
+fn routed(step: &TxnStep) -> RoutedStep {
+    let (lowest, highest) = bounds(step);
+    let (lowest, highest, encoded) = (lowest.clone(), highest.clone(), sent_step::encode(step));
+    RoutedStep { lowest, highest, encoded, holds_keys: holds_keys(step) }
+}
+
+/// Whether a part may contain `step`, which is `encoded` so.
+fn fits_part(step: &TxnStep, encoded: &[u8]) -> bool {
+    let wants_results = matches!(step, TxnStep::Resolve { results, .. } if !results.is_empty());
+    encoded.len() <= PART_STEP_BYTES_MAX
+        && !wants_results
+        && !step.ops().iter().any(|op| op.op.may_return_value())
+}
+
+fn decoded((reply, is_in_doubt): StepResponse) -> Replied {
+    match reply {
+        Ok(Some((reply, ts))) => match isotherm_codec::decode::<StepReply, _>(&reply) {
+            Ok(reply) => (Ok((reply, ts)), is_in_doubt),
+            Err(error) => {
+                (Err(StepError::Failed(WireError::new(Code::Internal, error.to_string()))), true)
+            }
+        },
+        Ok(None) => (Err(StepError::Regroup), is_in_doubt),
+        Err(error) => (Err(StepError::Failed(error)), is_in_doubt),
     }
 }
 
@@ -138,7 +160,8 @@ impl Ranges for StepSender {
     }
 
     async fn send(&self, step: &TxnStep, timeout: Duration) -> Sent {
-        let Some((range, version)) = self.own_range(step) else {
+        let own = self.known_range(step).filter(|(range, _)| self.store.serves(*range));
+        let Some((range, version)) = own else {
             return self.sent(self.forward(step, timeout).await);
         };
         let (began, write) = (Instant::now(), WriteRequest::step(step.clone()));
@@ -148,14 +171,22 @@ impl Ranges for StepSender {
 
     async fn send_all(&self, steps: Vec<Outgoing>) {
         let (mut groups, mut sending) = (WriteGrouper::default(), FuturesUnordered::new());
+        let (mut served, mut parts) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for outgoing in steps {
-            let Some(range) = self.own_range(&outgoing.step) else {
-                // These share a message, and the other node groups them.
-                let forwarded = async move {
-                    let replied = self.forward(&outgoing.step, outgoing.timeout).await;
-                    outgoing.reply(self.sent(replied));
-                };
-                sending.push(forwarded.boxed());
+            let known = self.known_range(&outgoing.step);
+            let own = known
+                .filter(|(id, _)| *served.entry(*id).or_insert_with(|| self.store.serves(*id)));
+            let Some(range) = own else {
+                let step = routed(&outgoing.step);
+                if known.is_none() || !fits_part(&outgoing.step, &step.encoded) {
+                    sending.push(self.forward_part(vec![(step, outgoing)]).boxed());
+                    continue;
+                }
+                let part = parts.entry((known, rounded_ms(outgoing.timeout))).or_default();
+                part.push((step, outgoing));
+                if part.len() == PART_TRANSACTIONS_MAX {
+                    sending.push(self.forward_part(std::mem::take(part)).boxed());
+                }
                 continue;
             };
             let write = WriteRequest::step(outgoing.step.clone());
@@ -169,6 +200,9 @@ impl Ranges for StepSender {
         }
         for group in groups.finish() {
             sending.push(self.write_group(group).boxed());
+        }
+        for part in parts.into_values() {
+            sending.push(self.forward_part(part).boxed());
         }
         while sending.next().await.is_some() {}
     }

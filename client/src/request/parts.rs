@@ -5,28 +5,24 @@
 
 use super::action::Action;
 use super::identity::write_id;
-use super::read::unexpected_response;
+use super::part_attempt::{Answer, no_outcome};
 use super::transact::{Checked, TransactOptions, TransactOutcome};
 use super::write::RangeWrites;
+use crate::ClientError;
 use crate::caller_deadline::{apart, note_overload};
 use crate::client::Client;
 use crate::connection::{Connection, Failed};
 use crate::retry::{Attempts, Next};
 use crate::route::Route;
-use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use isotherm_proto::WireError;
-use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::part_outcome::Kind;
-use isotherm_proto::internal::{PartOutcomes, TransactPart, range_request, range_response};
+use isotherm_proto::internal::{Transact, TransactPart, range_request, range_response};
 use isotherm_types::limits::{PART_BYTES_MAX, PART_OPS_MAX, PART_TRANSACTIONS_MAX};
 use isotherm_types::{RangeId, WriteId};
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::mpsc;
 
 /// Takes the position of a transaction in its batch, and its outcome.
 type Ended<'a> = &'a (dyn Fn(usize, Result<TransactOutcome, ClientError>) + Sync);
@@ -41,8 +37,7 @@ struct Member<'a> {
 
 struct Part<'a> {
     route: Arc<Route>,
-    /// `None` once a transaction has left the part.
-    members: Vec<Option<Member<'a>>>,
+    members: Vec<Member<'a>>,
     ops: usize,
     bytes: usize,
 }
@@ -69,7 +64,7 @@ impl<'a> Parts<'a> {
         {
             self.full.push(std::mem::replace(part, new()));
         }
-        part.members.push(Some(member));
+        part.members.push(member);
         (part.ops, part.bytes) = (part.ops + ops, part.bytes + bytes);
     }
 }
@@ -136,6 +131,13 @@ impl Client {
 }
 
 impl<'a> Member<'a> {
+    fn request(&mut self) -> Transact {
+        let range_request::Body::Transact(request) = self.sending.next_request() else {
+            unreachable!("a member is a transaction")
+        };
+        request
+    }
+
     /// Makes its further attempts alone, after the one that has `failed`, if that counts.
     fn go_on(
         self,
@@ -156,88 +158,25 @@ impl<'a> Member<'a> {
 
 impl<'a> Part<'a> {
     /// Ends when all its transactions have.
-    async fn send(mut self, connection: &'a Connection, attempts: Attempts<'a>, ended: Ended<'a>) {
-        let mut alone = FuturesUnordered::<BoxFuture<'a, ()>>::new();
-        let mut failed = None;
-        if self.members.len() > 1 {
-            let (early, mut earlier) = mpsc::unbounded_channel();
-            let (route, mut shared) = (self.route.clone(), attempts.for_member());
-            shared.early = Some(early);
-            let mut attempt = pin!(connection.attempt(&route, &shared, self.request()));
-            let last = loop {
-                tokio::select! {
-                    biased;
-                    Some(part) = earlier.recv() => alone.extend(self.take(part, connection, &attempts, ended)),
-                    last = &mut attempt => break last,
-                    Some(()) = alone.next() => {}
-                }
-            };
-            while let Ok(part) = earlier.try_recv() {
-                alone.extend(self.take(part, connection, &attempts, ended));
-            }
-            failed = match last {
-                Ok(range_response::Body::Outcomes(part)) => {
-                    alone.extend(self.take(part, connection, &attempts, ended));
-                    // It concerns only transactions that the node has left out.
-                    self.members.iter().any(Option::is_some).then(no_outcome)
-                }
-                Ok(_) => Some(no_outcome()),
-                // The reason may be one transaction, or a node that knows no parts. None of them has begun.
-                Err(Failed::Definite { error, .. })
-                    if matches!(error.code(), Code::Invalid | Code::Condition) =>
-                {
-                    None
-                }
-                Err(failed) => Some(failed),
-            };
+    async fn send(self, connection: &'a Connection, attempts: Attempts<'a>, ended: Ended<'a>) {
+        let Self { route, mut members, .. } = self;
+        if members.len() == 1 {
+            return members.remove(0).go_on(None, attempts, ended).await;
         }
-        for member in self.members.into_iter().flatten() {
-            alone.push(member.go_on(failed.clone(), attempts.for_member(), ended));
-        }
-        while alone.next().await.is_some() {}
-    }
-
-    fn request(&mut self) -> range_request::Body {
-        let mut transactions = Vec::with_capacity(self.members.len());
-        for member in self.members.iter_mut().flatten() {
-            let range_request::Body::Transact(one) = member.sending.next_request() else {
-                unreachable!("a member is a transaction")
-            };
-            transactions.push(one);
-        }
-        range_request::Body::TransactPart(TransactPart { transactions })
-    }
-
-    /// Ends the transactions for which `part` has a result. Returns the further attempts of those for which it has an error.
-    fn take(
-        &mut self,
-        part: PartOutcomes,
-        connection: &Connection,
-        attempts: &Attempts<'a>,
-        ended: Ended<'a>,
-    ) -> Vec<BoxFuture<'a, ()>> {
-        let mut alone = Vec::new();
-        for outcome in part.outcomes {
-            let member = self.members.get_mut(outcome.position as usize).and_then(Option::take);
-            let Some(member) = member else { continue };
-            let failed = match outcome.kind {
-                Some(Kind::Result(result)) => {
-                    attempts.note_success();
+        let transactions = members.iter_mut().map(Member::request).collect();
+        let request = range_request::Body::TransactPart(TransactPart { transactions });
+        let answered = |member: Member<'a>, answer: Answer| {
+            let failed = match answer.map(|outcome| outcome.kind) {
+                Ok(Some(Kind::Result(result))) => {
                     let sent = member.sending.finish(range_response::Body::Transact(result));
                     ended(member.at, member.transaction.outcome(sent));
-                    continue;
+                    return None;
                 }
-                Some(Kind::Error(error)) => {
-                    connection.refused(&self.route, self.route.leader(), WireError::from(*error))
-                }
-                None => no_outcome(),
+                Ok(_) => Some(no_outcome()),
+                Err(failed) => failed,
             };
-            alone.push(member.go_on(Some(failed), attempts.for_member(), ended));
-        }
-        alone
+            Some(member.go_on(failed, attempts.for_member(), ended))
+        };
+        connection.attempt_part(&route, attempts.for_member(), request, members, answered).await;
     }
-}
-
-fn no_outcome() -> Failed {
-    Failed::Unknown(ClientError { kind: ErrorKind::Indeterminate, ..unexpected_response() })
 }

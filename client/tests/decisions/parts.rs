@@ -37,8 +37,11 @@ fn result(one: &pb::Transact) -> pb::TransactResult {
 }
 
 fn outcomes(kinds: Vec<(usize, Kind)>, has_more: bool) -> range_response::Body {
-    let outcome =
-        |(at, kind): (usize, Kind)| pb::PartOutcome { position: at as u32, kind: Some(kind) };
+    let outcome = |(at, kind): (usize, Kind)| pb::PartOutcome {
+        position: at as u32,
+        kind: Some(kind),
+        step_ts: 0,
+    };
     let outcomes = kinds.into_iter().map(outcome).collect();
     range_response::Body::Outcomes(pb::PartOutcomes { outcomes, has_more })
 }

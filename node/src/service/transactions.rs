@@ -135,7 +135,7 @@ fn body(finished: Result<Finished, WireError>) -> range_response::Body {
 }
 
 pub(super) fn is_step(request: &RangeRequest) -> bool {
-    matches!(request.body, Some(range_request::Body::Step(_)))
+    matches!(request.body, Some(range_request::Body::Step(_) | range_request::Body::StepPart(_)))
 }
 
 /// Whether `sender` has the rights of a node. Without certificates, every sender has them.
@@ -166,7 +166,7 @@ fn is_marked(request: &RangeRequest) -> bool {
 pub(super) fn check_sender(request: &RangeRequest, sender: &Principal) -> Result<(), RangeError> {
     let why = match request.body {
         _ if is_node(sender) => return Ok(()),
-        Some(range_request::Body::Step(_)) => "only nodes may send the steps of a transaction",
+        _ if is_step(request) => "only nodes may send the steps of a transaction",
         Some(range_request::Body::Reserve(_)) => "only nodes may reserve a key",
         Some(range_request::Body::Scripts(_)) => "only nodes may forward scripts",
         _ if !is_admin(sender) && is_marked(request) => {
@@ -186,8 +186,13 @@ mod tests {
 
     #[test]
     fn only_nodes_may_send_steps() {
-        use range_request::Body::{Reserve, Scripts, Step};
-        for body in [Step("step".into()), Reserve(Default::default()), Scripts("scripts".into())] {
+        use range_request::Body::{Reserve, Scripts, Step, StepPart};
+        for body in [
+            Step("step".into()),
+            StepPart(Default::default()),
+            Reserve(Default::default()),
+            Scripts("scripts".into()),
+        ] {
             let request = RangeRequest { body: Some(body), ..RangeRequest::default() };
             let may = [Role::Client, Role::Admin, Role::Node].map(|role| {
                 let peer = Peer { role, name: "sender".into(), grants: None };

@@ -38,6 +38,8 @@ pub const PART_TRANSACTIONS_MAX: usize = 256;
 pub const PART_OPS_MAX: usize = 2048;
 /// … and most bytes of their keys and values.
 pub const PART_BYTES_MAX: usize = 256 * 1024;
+/// Largest encoded step in a part of steps, in bytes.
+pub const PART_STEP_BYTES_MAX: usize = PART_BYTES_MAX / PART_TRANSACTIONS_MAX;
 /// Most values in all rows of one `Insert`, which has at most [`TRANSACTIONS_MAX`] rows.
 pub const INSERT_VALUES_MAX: usize = 200_000;
 /// Most statements of one `Execute`.

@@ -2,11 +2,11 @@
 
 use crate::attempt::TxnDeadlines;
 use crate::metrics as names;
-use crate::outbox::Outbox;
 use crate::ranges::{Ranges, busy};
 use crate::resolver::{self, Abandoned};
 use crate::run::Run;
 use crate::shared::Shared;
+use crate::step_buffer::StepBuffer;
 use crate::steps::Steps;
 use crate::transaction::{Finished, Transaction};
 use futures::FutureExt;
@@ -59,7 +59,7 @@ impl<R: Ranges> Coordinator<R> {
         transactions: Vec<Transaction>,
         timeout: Duration,
     ) -> Vec<impl Future<Output = Result<Finished, WireError>> + Send + use<R>> {
-        let (outbox, began) = (Arc::<Outbox>::default(), Instant::now());
+        let (buffer, began) = (Arc::<StepBuffer>::default(), Instant::now());
         let (runs, mut outcomes) =
             (FuturesUnordered::new(), Vec::with_capacity(transactions.len()));
         for transaction in transactions {
@@ -73,7 +73,7 @@ impl<R: Ranges> Coordinator<R> {
                 }
             };
             let steps =
-                Steps::of_transaction(self.shared.clone(), outbox.clone(), transaction.ops.len());
+                Steps::of_transaction(self.shared.clone(), buffer.clone(), transaction.ops.len());
             let run =
                 Run { steps, transaction, began, deadlines: TxnDeadlines::new(began, timeout) };
             runs.push(async move {
@@ -82,7 +82,7 @@ impl<R: Ranges> Coordinator<R> {
             });
         }
         let shared = self.shared.clone();
-        tokio::spawn(async move { outbox.run(&shared.ranges, runs).await });
+        tokio::spawn(async move { buffer.run(&shared.ranges, runs).await });
         outcomes
     }
 

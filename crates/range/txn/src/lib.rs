@@ -12,7 +12,7 @@
 //! | `attempt` | one attempt, up to its decision |
 //! | `results` | the results of a committed transaction |
 //! | `steps` | sends steps to all ranges that have some of their keys |
-//! | `outbox` | collects the steps of the transactions of one task |
+//! | `step_buffer` | collects the steps of the transactions of one task |
 //! | `shared` | what the transactions of a node share |
 //! | `failing` | the ranges whose last step has failed |
 //! | `transaction` | requests and their outcomes |
@@ -23,13 +23,13 @@
 mod attempt;
 mod coordinator;
 mod failing;
-mod outbox;
 mod ranges;
 mod resolver;
 mod results;
 mod run;
 mod shared;
 mod single_range;
+mod step_buffer;
 mod steps;
 #[cfg(test)]
 mod tests;

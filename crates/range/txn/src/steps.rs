@@ -1,8 +1,8 @@
 //! Sends steps to all ranges that have some of their keys, and divides them again after a split.
 
-use crate::outbox::Outbox;
 use crate::ranges::{Ranges, Sent, StepError, error_of};
 use crate::shared::Shared;
+use crate::step_buffer::StepBuffer;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_proto::WireError;
@@ -60,21 +60,21 @@ fn is_one_in(count: u64) -> bool {
 pub struct Steps<R> {
     pub shared: Arc<Shared<R>>,
     /// `None` for the resolver, which sends each step by itself.
-    outbox: Option<Arc<Outbox>>,
+    buffer: Option<Arc<StepBuffer>>,
     /// Steps until [`Fault::CoordinatorStops`] strikes; negative afterwards.
     left: AtomicI64,
 }
 
 impl<R: Ranges> Steps<R> {
     pub fn of_resolver(shared: Arc<Shared<R>>) -> Self {
-        Self { shared, outbox: None, left: AtomicI64::new(i64::MAX) }
+        Self { shared, buffer: None, left: AtomicI64::new(i64::MAX) }
     }
 
     /// The sender for a transaction whose number of operations is `ops`.
-    pub fn of_transaction(shared: Arc<Shared<R>>, outbox: Arc<Outbox>, ops: usize) -> Self {
+    pub fn of_transaction(shared: Arc<Shared<R>>, buffer: Arc<StepBuffer>, ops: usize) -> Self {
         let stops = is_one_in(shared.faults.get(Fault::CoordinatorStops));
         let left = if stops { fastrand::i64(1..2 * ops.clamp(1, 4) as i64) } else { i64::MAX };
-        Self { shared, outbox: Some(outbox), left: AtomicI64::new(left) }
+        Self { shared, buffer: Some(buffer), left: AtomicI64::new(left) }
     }
 
     /// Whether the injected fault has ended the coordinator.
@@ -99,8 +99,8 @@ impl<R: Ranges> Steps<R> {
         }
         let is_slow = is_one_in(self.shared.faults.get(Fault::SlowSteps));
         let is_duplicated = is_slow && self.delay_or_duplicate(&step, timeout).await;
-        let mut sent = match &self.outbox {
-            Some(outbox) => outbox.send(step, timeout).await,
+        let mut sent = match &self.buffer {
+            Some(buffer) => buffer.send(step, timeout).await,
             // Boxed, because it would be a part of the future of every transaction.
             None => Box::pin(self.shared.ranges.send(&step, timeout)).await,
         };

@@ -6,7 +6,7 @@
 use super::admission::{AdmittedRequest, overloaded};
 use super::delete_span::delete_page;
 use super::pages::Pages;
-use super::parts::transact_part;
+use super::parts::{step_part, transact_part};
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
 use super::writes::{Writes, bulk_operation, write_operation};
@@ -168,16 +168,10 @@ fn operation(
         }
         Some(range_request::Body::Step(step)) => {
             let write = context.stream.transactions.admit(&step, context.message.bytes())?;
-            if !context.stream.is_local
-                && let Some(step) = write.as_step()
-            {
-                context.stream.store.note_remote_step(step);
-            }
-            if fits_group(&write) {
-                writes.add(id, (range, version), write, timeout);
-                return Ok(None);
-            }
-            Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, None)))
+            Ok(writes.step(context, id, (range, version), write, timeout))
+        }
+        Some(range_request::Body::StepPart(part)) => {
+            step_part(context, id, (range, version), &part, timeout).map(Some)
         }
         Some(range_request::Body::Scan(read)) => {
             let (read, scans) = (page_read(read)?, scans.clone());

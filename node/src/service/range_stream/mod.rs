@@ -434,6 +434,7 @@ fn start(
         Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len() * NUMBER_BYTES,
         Some(range_request::Body::ReadMany(read)) => read.keys.len() * NUMBER_BYTES,
         Some(range_request::Body::Transact(transact)) => of_ops(transact),
+        Some(range_request::Body::StepPart(part)) => part.steps.len() * OPERATION_BYTES,
         Some(range_request::Body::TransactPart(part)) => {
             part.transactions.iter().map(|one| OPERATION_BYTES + of_ops(one)).sum::<usize>()
         }

@@ -1,4 +1,4 @@
-//! Parts: the transactions of a batch that have one primary range, in one request (ADR 0076).
+//! Parts: the transactions of a batch that have one primary range, or their steps for another range, in one request (ADR 0076).
 //!
 //! They run as if each had come in a request whose id is its position. Their responses are then joined.
 
@@ -9,72 +9,130 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use isotherm_proto::internal::part_outcome::Kind;
 use isotherm_proto::internal::range_response::Body;
-use isotherm_proto::internal::{PartOutcome, PartOutcomes, RangeResponse, TransactPart};
+use isotherm_proto::internal::{PartOutcome, PartOutcomes, RangeResponse, StepPart, TransactPart};
 use isotherm_rangestore::{Op, RangeError};
 use isotherm_types::RangeId;
-use isotherm_types::limits::{PART_BYTES_MAX, PART_OPS_MAX, PART_TRANSACTIONS_MAX};
+use isotherm_types::limits::{
+    PART_BYTES_MAX, PART_OPS_MAX, PART_STEP_BYTES_MAX, PART_TRANSACTIONS_MAX,
+};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long outcomes wait for the others of their part. Those that take longer may wait for a key or a range.
+/// How long the outcomes of transactions wait for the others of their part. Those that take longer may wait for a key or a range.
 const GATHER_MAX: Duration = Duration::from_millis(10);
+
+/// What the responses to a part have in common.
+#[derive(Clone, Copy)]
+struct Part {
+    id: u64,
+    /// The number of its transactions or steps.
+    count: usize,
+    /// How long outcomes wait for others.
+    patience: Duration,
+}
+
+impl Part {
+    fn new(id: u64, count: usize, patience: Duration) -> Result<Self, RangeError> {
+        let max = PART_TRANSACTIONS_MAX;
+        if !(1..=max).contains(&count) {
+            return Err(invalid(format!("a part has {count} members: 1 to {max} are allowed")));
+        }
+        Ok(Self { id, count, patience })
+    }
+
+    /// Begins each of the `members` that is not refused, by `add`.
+    fn begin<M>(
+        self,
+        context: &Context,
+        members: Vec<Result<M, RangeError>>,
+        add: impl Fn(&mut Writes, u64, M) -> Option<Operation>,
+    ) -> Operation {
+        let (mut writes, mut operations) = (Writes::default(), FuturesUnordered::new());
+        let mut refused = Vec::new();
+        for (position, member) in (0..).zip(members) {
+            match member {
+                Ok(member) => operations.extend(add(&mut writes, position, member)),
+                Err(error) => refused.push(response(position, Err(error))),
+            }
+        }
+        operations.extend(writes.finish(context));
+        self.respond(refused, operations)
+    }
+
+    /// The next response. It has the `ended` members, and those that `operations` end soon.
+    fn respond(
+        self,
+        ended: Vec<RangeResponse>,
+        mut operations: FuturesUnordered<Operation>,
+    ) -> Operation {
+        async move {
+            let mut all = Completed { responses: ended, held: None, rest: Vec::new() };
+            while all.responses.is_empty() && add_next(&mut all, &mut operations).await {}
+            let others = async { while add_next(&mut all, &mut operations).await {} };
+            // A timer would add up to a millisecond.
+            if self.patience.is_zero() {
+                others.now_or_never();
+            } else {
+                let _ = timeout(self.patience, others).await;
+            }
+            let has_more = !operations.is_empty();
+            let body = Some(joined(all.responses, self.count, has_more));
+            let rest = Vec::from_iter(has_more.then(|| self.respond(Vec::new(), operations)));
+            // Not `response`, which would turn one that is too large into an error. The limits of a part keep it far below that.
+            let responses = vec![RangeResponse { id: self.id, body, ..Default::default() }];
+            Completed { responses, held: all.held, rest }
+        }
+        .boxed()
+    }
+}
+
+fn too_large() -> RangeError {
+    invalid("a part is too large, or could return values: send its members one by one")
+}
 
 /// The operation of a part whose first keys are in `primary`. After an error none of its transactions has begun.
 pub(super) fn transact_part(
     context: &Context,
     id: u64,
     primary: (RangeId, u64),
-    part: TransactPart,
+    request: TransactPart,
     timeout: Duration,
 ) -> Result<Operation, RangeError> {
-    let count = part.transactions.len();
-    if !(1..=PART_TRANSACTIONS_MAX).contains(&count) {
-        let max = PART_TRANSACTIONS_MAX;
-        return Err(invalid(format!("a part has {count} transactions: 1 to {max} are allowed")));
-    }
-    let converted = Vec::from_iter(part.transactions.into_iter().map(transaction));
-    let ops = || converted.iter().flatten().flat_map(|one| &one.ops);
+    let part = Part::new(id, request.transactions.len(), GATHER_MAX)?;
+    let members = Vec::from_iter(request.transactions.into_iter().map(transaction));
+    let ops = || members.iter().flatten().flat_map(|one| &one.ops);
     if ops().count() > PART_OPS_MAX
         || ops().map(Op::size_bytes).sum::<usize>() > PART_BYTES_MAX
         || ops().any(Op::may_return_value)
     {
-        let why = "a part is too large, or could return values: send its transactions one by one";
-        return Err(invalid(why));
+        return Err(too_large());
     }
-    let (mut writes, mut operations) = (Writes::default(), FuturesUnordered::new());
-    let mut refused = Vec::new();
-    for (position, one) in (0..).zip(converted) {
-        match one {
-            Ok(one) => operations.extend(writes.transact(context, position, primary, one, timeout)),
-            Err(error) => refused.push(response(position, Err(error))),
-        }
-    }
-    operations.extend(writes.finish(context));
-    Ok(respond(id, count, refused, operations))
+    Ok(part.begin(context, members, |writes, at, one| {
+        writes.transact(context, at, primary, one, timeout)
+    }))
 }
 
-/// The next response to the part `id` of `count` transactions. It has the `ended` ones, and those that `operations` end soon.
-fn respond(
+/// The same for steps. Their replies wait for no others, because those can be waiting for the keys that they hold.
+pub(super) fn step_part(
+    context: &Context,
     id: u64,
-    count: usize,
-    ended: Vec<RangeResponse>,
-    mut operations: FuturesUnordered<Operation>,
-) -> Operation {
-    async move {
-        let mut all = Completed { responses: ended, held: None, rest: Vec::new() };
-        while all.responses.is_empty() && add_next(&mut all, &mut operations).await {}
-        if !operations.is_empty() {
-            let others = async { while add_next(&mut all, &mut operations).await {} };
-            let _ = timeout(GATHER_MAX, others).await;
-        }
-        let has_more = !operations.is_empty();
-        let body = joined(all.responses, count, has_more);
-        let rest = Vec::from_iter(has_more.then(|| respond(id, count, Vec::new(), operations)));
-        // Not `response`, which would turn one that is too large into an error. The limits of a part keep it far below that.
-        let responses = vec![RangeResponse { id, body: Some(body), ..Default::default() }];
-        Completed { responses, held: all.held, rest }
+    range: (RangeId, u64),
+    request: &StepPart,
+    timeout: Duration,
+) -> Result<Operation, RangeError> {
+    let part = Part::new(id, request.steps.len(), Duration::ZERO)?;
+    if request.steps.iter().any(|step| step.len() > PART_STEP_BYTES_MAX) {
+        return Err(too_large());
     }
-    .boxed()
+    let (transactions, message_bytes) = (&context.stream.transactions, context.message.bytes());
+    let members =
+        Vec::from_iter(request.steps.iter().map(|step| transactions.admit(step, message_bytes)));
+    if members.iter().flatten().flat_map(|write| &write.ops).any(|op| op.write.may_return_value()) {
+        return Err(too_large());
+    }
+    Ok(part.begin(context, members, |writes, at, write| {
+        writes.step(context, at, range, write, timeout)
+    }))
 }
 
 /// Adds the responses of the next operation that ends to `all`. Returns whether there was one. Cancel-safe.
@@ -85,7 +143,7 @@ async fn add_next(all: &mut Completed, operations: &mut FuturesUnordered<Operati
     true
 }
 
-/// One body for the `responses` to some of the `count` transactions of a part. An error of them all is that of the part, from which
+/// One body for the `responses` to some of the `count` members of a part. An error of them all is that of the part, from which
 /// the client learns about its route.
 fn joined(mut responses: Vec<RangeResponse>, count: usize, has_more: bool) -> Body {
     let is_error = |one: &RangeResponse| matches!(one.body, Some(Body::Error(_)));
@@ -98,10 +156,11 @@ fn joined(mut responses: Vec<RangeResponse>, count: usize, has_more: bool) -> Bo
     let outcome = |one: RangeResponse| {
         let kind = match one.body {
             Some(Body::Transact(result)) => Some(Kind::Result(result)),
+            Some(Body::Step(reply)) => Some(Kind::Step(reply)),
             Some(Body::Error(error)) => Some(Kind::Error(Box::new(error))),
             _ => None,
         };
-        PartOutcome { position: one.id as u32, kind }
+        PartOutcome { position: one.id as u32, kind, step_ts: one.step_ts }
     };
     Body::Outcomes(PartOutcomes {
         outcomes: responses.into_iter().map(outcome).collect(),
@@ -138,7 +197,8 @@ mod tests {
         let group =
             Completed { rest: vec![waiting], ..completed(vec![committed(0), committed(2)]) };
         let operations = FuturesUnordered::from_iter([std::future::ready(group).boxed()]);
-        let mut first = respond(7, 3, Vec::new(), operations).await;
+        let mut first =
+            Part { id: 7, count: 3, patience: GATHER_MAX }.respond(Vec::new(), operations).await;
         assert_eq!(positions(&first), (vec![0, 2], true));
         drop(release);
         let last = first.rest.remove(0).await;

@@ -58,6 +58,27 @@ impl Writes {
         self.groups.add(Member { id, transaction: None }, range, write, timeout);
     }
 
+    /// Adds the `write` of a step. One that can be in no group gets an operation instead.
+    pub fn step(
+        &mut self,
+        context: &Context,
+        id: u64,
+        range: (RangeId, u64),
+        write: WriteRequest,
+        timeout: Duration,
+    ) -> Option<Operation> {
+        if !context.stream.is_local
+            && let Some(step) = write.as_step()
+        {
+            context.stream.store.note_remote_step(step);
+        }
+        if !fits_group(&write) {
+            return Some(write_operation(context.clone(), id, range, write, timeout, None));
+        }
+        self.add(id, range, write, timeout);
+        None
+    }
+
     /// Adds a transaction whose first key is in `primary`. One that can be in no group gets an operation instead.
     pub fn transact(
         &mut self,

@@ -62,7 +62,7 @@ impl UsesData for internal::RangeRequest {
                 &[]
             }
             // The node refuses these from every sender but another node.
-            Some(Body::Step(_) | Body::Reserve(_) | Body::Scripts(_)) => &[],
+            Some(Body::Step(_) | Body::StepPart(_) | Body::Reserve(_) | Body::Scripts(_)) => &[],
             Some(Body::ReadMany(_)) | None => &[],
         };
         match ops {

@@ -71,7 +71,7 @@ const PARAMETERS: List = List::new(&[2], VALUE_BYTES, |count| {
 });
 
 /// The requests of a stream; the operations of their writes, numbered writes and transactions; their numbers; their keys;
-/// the transactions of their parts, and the operations of those.
+/// the transactions of their parts, and the operations of those; the steps of their parts.
 const OF_STREAM: &[List] = &[
     List::routed(&[1], ROUTED_REQUEST_BYTES),
     List::routed(&[1, 6, 6], ROUTED_OP_BYTES),
@@ -81,6 +81,7 @@ const OF_STREAM: &[List] = &[
     List::routed(&[1, 12, 1], VALUE_BYTES),
     List::routed(&[1, 24, 1], ROUTED_OP_BYTES),
     List::routed(&[1, 24, 1, 1, 6], ROUTED_OP_BYTES),
+    List::routed(&[1, 25, 1], VALUE_BYTES),
 ];
 const PARTS: List = List::routed(&[3], ROUTED_OP_BYTES);
 const SPLIT_KEYS: List = List::routed(&[3], VALUE_BYTES);

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 /// The steps that the transactions of one task have made in its current turn.
 #[derive(Default)]
-pub struct Outbox(Mutex<Vec<Outgoing>>);
+pub struct StepBuffer(Mutex<Vec<Outgoing>>);
 
-impl Outbox {
+impl StepBuffer {
     /// Sends `step` at the end of the turn. Only for the transactions of [`Self::run`].
     pub async fn send(&self, step: TxnStep, timeout: Duration) -> Sent {
         let (reply, replied) = oneshot::channel();
