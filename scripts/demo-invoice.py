@@ -15,13 +15,13 @@ from pathlib import Path
 
 from billing import close
 from isotherm_client import Client, Credentials, OutcomeUnknownError, UnavailableError
-from layout import Event
-from plans import Terms, subscribe
-from recording import record, record_all
+from plans import allow, set_price
+from recording import Event, record, record_all
 
 EVENTS, UNITS, QUOTA, BATCH = 2000, 5, 9000, 50
 # 1,000 units at 5 cents, and the other 8,000 of the quota at 2 cents.
 TOTAL = Decimal("210.00")
+TABLES = Path(__file__).parents[1] / "client/examples/metering/tables.sql"
 
 
 def require(condition: bool, otherwise: str) -> None:
@@ -47,10 +47,11 @@ def main(binary: str, cluster: str) -> None:
     nodes, certs = json.loads(Path(cluster).read_text())["nodes"], os.environ.get("ISOTHERM_CERTS")
     credentials = Credentials.from_dir(certs) if certs else None
     with Client([node["address"] for node in nodes], credentials=credentials) as db, ThreadPoolExecutor(4) as pool:
-        terms = Terms(tiers=[(0, Decimal("0.05")), (1000, Decimal("0.02"))], per_month=QUOTA)
-        subscribe(db, "acme", date(2026, 1, 1), {"search": terms})
+        db.execute(TABLES.read_text())
+        allow(db, "acme", "search", per_month=QUOTA)
+        set_price(db, "acme", "search", date(2026, 1, 1), [(0, Decimal("0.05")), (1000, Decimal("0.02"))])
         print(f"acme may use {QUOTA} units: the first 1000 cost 0.05 each, and the others 0.02")
-        shown = subprocess.check_output([binary, "range", "show", event(0).key, "-o", "json"], timeout=60)
+        shown = subprocess.check_output([binary, "range", "show", "usage/acme/events/2026-03/e0", "-o", "json"], timeout=60)
         [leader] = [node for node in nodes if node["id"] == json.loads(shown)["leader"]]
 
         print(f"4 senders deliver {EVENTS} events of {UNITS} units, each of them twice")

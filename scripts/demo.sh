@@ -294,12 +294,13 @@ sed 's/^/file/' "$WORK/files.tsv" | LC_ALL=C sort | cmp - "$WORK/files.out" \
 checked=$("$BIN" range list | tail -n +2 | wc -l)
 
 if [ -n "$python" ]; then
-    step "meter usage with client/examples/metering, kill a node meanwhile, and close the month"
-    BIN=$BIN "$ROOT/client/examples/metering/tables.sh"
+    step "meter usage with the tables and counters of client/examples/metering, kill a node meanwhile, and close the month"
     PYTHONPATH=$ROOT/client/python/src:$ROOT/client/examples/metering "$python" "$ROOT/scripts/demo-invoice.py" "$BIN" "$DIR/cluster.json" \
         || fail "the metering has failed"
     run "${UP[@]}"
+    run sql 'SELECT customer, month, feature, taken FROM monthly'
     run sql 'SELECT customer, month, total FROM invoices'
+    run table check events
 fi
 
 step "summary"

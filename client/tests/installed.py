@@ -13,7 +13,7 @@ NODE_PROJECT = PACKAGES / "node"
 PAGES = ("python", "node", "packages", "recipes")
 EXAMPLE = ROOT / "client/examples/metering"
 # A block whose first line names a file is a part of that file of the example, and no program.
-EXCERPT = re.compile(r"# (\w+\.py)\n")
+EXCERPT = re.compile(r"(?:#|--) (\w+\.(?:py|sql))\n")
 
 
 def python(libraries):
@@ -26,10 +26,6 @@ def output(*argv, **options):
     done = subprocess.run(argv, capture_output=True, text=True, timeout=120, check=False, **options)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
-
-
-def declare_tables(cluster):
-    output(EXAMPLE / "tables.sh", env={**cluster.env, "BIN": str(cluster.binary)})
 
 
 def with_examples(page):

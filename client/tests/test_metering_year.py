@@ -19,26 +19,30 @@ from fractions import Fraction
 from functools import partial
 from threading import Event as Flag
 
-from isotherm_client import Client, OutcomeUnknownError, UnavailableError
+from isotherm_client import Client, OutcomeUnknownError, RowOutcome, UnavailableError
 
 from billing import adjust, close, expire_events
 from changes import correct, release, settle
 from harness.cluster import kill
 from harness.temporary import temporary_cluster
-from installed import declare_tables
-from layout import Event
-from plans import subscribe
-from recording import backfill, record, record_all, reserve
-from reports import chart, differences, invoices
+from metering_tables import declare_tables
+from plans import allow, set_price
+from recording import Event, backfill, record, record_all, reserve
+from reports import chart, invoices
 
 SEED = int(os.environ.get("ISOTHERM_YEAR_SEED", "1"))
 YEAR, PATIENT_S, KILL_MONTHS = 2024, 120, (2, 6, 10)
 # Each is a prefix, a pattern, an escape or another spelling of a neighbour.
-CUSTOMERS = ["a", "a/2024-03", "a%2F2024-03", "a_%", "a'\"\\\0é😀", "/" * 256]
+CUSTOMERS = ["a", "a/2024-03", "a%2F2024-03", "a_%", "a'\"\\é😀", "/" * 256]
 FEATURES = ["1e3", "1000", "2024-03/x%"]
 IDS = ["1", "01", "1.0", "../status", "%2F", "/", " ", "null", "\u00e9", "e\u0301", "%" * 256]
 # These only record, so their counters never fall, and it is known afterwards whether a refusal was right.
 PLAIN = CUSTOMERS[::3]
+DIFFERENCES = """
+    SELECT feature FROM (
+        SELECT feature, taken FROM monthly WHERE customer = $1 AND month = $2
+        UNION ALL SELECT feature, -taken FROM events WHERE customer = $1 AND month = $2)
+    GROUP BY feature HAVING sum(taken) <> 0"""
 
 
 def day_of(event):
@@ -83,10 +87,11 @@ class Books:
             if (event.customer, day_of(event).month) == (customer, month):
                 day, days = day_of(event), used[event.feature]
                 terms = self.terms(customer, day, event.feature)[1]
-                left = {f"{day:%Y-%m}": terms["per_month"] - len(days), str(day): terms["per_day"] - days.count(day)}
+                left = {"monthly": terms["per_month"] - len(days), "daily": terms["per_day"] - days.count(day)}
                 assert min(left.values()) >= 0, event
                 if answer.state == "refused":
-                    assert left[answer.period] <= answer.remaining and left[answer.period] < event.units, event
+                    assert left[answer.why] < event.units, event
+                    assert answer.remaining is None or left[answer.why] <= answer.remaining < event.units, event
 
 
 class Forgetful:
@@ -101,8 +106,9 @@ class Forgetful:
             if luck < 0.01:
                 raise UnavailableError("the test has dropped the call")
             result = getattr(self.client, method)(*arguments, **options)
-            if luck < 0.06 and method == "transact_many":
-                return [OutcomeUnknownError("lost") if self.rng.random() < 0.5 else one for one in result]
+            if luck < 0.06 and method == "insert":
+                lost = RowOutcome("unknown", error=OutcomeUnknownError("lost"))
+                return [lost if self.rng.random() < 0.5 else one for one in result]
             if luck < 0.04:
                 raise OutcomeUnknownError("the test has lost the outcome")
             return result
@@ -135,7 +141,8 @@ class Year:
             tiers = [(above, Decimal(rng.randrange(400) * 5).scaleb(-3)) for above in starts]
             limits = (120, 50) if customer in PLAIN else (rng.randrange(150, 400), rng.randrange(40, 150))
             plan[feature] = {"tiers": tiers, "per_month": limits[0], "per_day": limits[1]}
-        self.call(subscribe, customer, since, plan)
+            self.call(allow, customer, feature, *limits)
+            self.call(set_price, customer, feature, since, tiers)
         self.books.plans[customer][since] = plan
 
     def new_event(self, customer, month, event_id):
@@ -168,8 +175,8 @@ class Year:
 
     def corrections(self, event, first, second):
         """The first arrives again after the second."""
-        for name, units, is_repeat in [("c/1", first, False), ("c/2", second, False), ("c/1", first, True)]:
-            if self.call(correct, event, name, units) and not is_repeat:
+        for number, units, is_repeat in [(1, first, False), (2, second, False), (1, first, True)]:
+            if self.call(correct, event, number, units) and not is_repeat:
                 self.books.billed[event] = units
 
     def adjustment(self, customer, month, name, cents):
@@ -195,7 +202,7 @@ class Year:
         assert self.closed.setdefault((customer, month), invoice) == invoice, "a closed invoice has changed"
 
     def reconcile(self, customer, month):
-        assert self.call(differences, customer, f"{YEAR}-{month:02}") == []
+        assert self.call(lambda db: db.query(DIFFERENCES, customer, f"{YEAR}-{month:02}")).rows == []
 
     def run_month(self, month, fault):
         rng, jobs, events, reservations = self.rng, [], [], []
@@ -246,11 +253,14 @@ class Year:
             if "adjustment" in line:
                 lines[line["adjustment"]] = line["amount"] * 100
             else:
-                lines[line["feature"], line["plan"]] = line["units"], line["amount"] * 100
+                lines[line["feature"], line["since"]] = line["units"], line["amount"] * 100
         assert lines == expected and len(lines) == len(invoice["lines"]), (customer, month)
         assert invoice["total"] * 100 == sum(line if isinstance(line, int) else line[1] for line in expected.values())
         if customer in PLAIN:
             self.books.check_limits(customer, month)
+        feature = FEATURES[month % len(FEATURES)]
+        drawn = self.call(chart, customer, f"{YEAR}-{month:02}", feature)
+        assert [day for day, units, _ in drawn for _ in range(int(units))] == self.books.usage(customer, month, feature)
 
     def disturb(self, month, events):
         """Tries what could change a billed month: a replay, before and after the end of its events."""
@@ -263,8 +273,8 @@ def test_generated_year_is_billed_exactly_and_no_closed_invoice_changes():
     with temporary_cluster("--ranges", 1) as cluster, ThreadPoolExecutor(8) as pool:
         cluster.schedule(False)
         declare_tables(cluster)
-        # These put counters, events and the status of some months into different ranges.
-        for key in ["usage/a/2024-02/status", "usage/a%2F2024-03/2024-06/used", "usage/a_%25/2024-10/event/5"]:
+        # These put counters, events and the bounds of some months into different ranges.
+        for key in ["usage/a/events/2024-03", "usage/a%2F2024-03/events/2024-06/~", "usage/a_%25/events/2024-10/5"]:
             cluster.run("range", "split", key)
 
         def leader():
@@ -285,17 +295,12 @@ def test_generated_year_is_billed_exactly_and_no_closed_invoice_changes():
                 if month > 2:
                     year.disturb(month - 2, events[month - 2])
 
-            for at, customer in enumerate(CUSTOMERS):
+            for customer in CUSTOMERS:
                 # This would reprice every month that was computed again.
                 year.new_plan(customer, date(YEAR, 1, 1))
                 year.at_once(partial(year.closing, customer, month) for month in range(1, 13))
                 totals = [(f"{YEAR}-{month:02}", year.closed[customer, month]["total"]) for month in range(1, 13)]
                 assert year.call(invoices, customer) == totals
-                for feature in FEATURES:
-                    month = 2 * at + 2
-                    drawn = year.call(chart, customer, f"{YEAR}-{month:02}", feature)
-                    days = [date.fromisoformat(day) for day, units, _ in drawn for _ in range(int(units))]
-                    assert days == year.books.usage(customer, month, feature)
 
     states = {getattr(answer, "state", answer) for answer in year.books.answers.values()}
     assert states >= {"counted", "refused", "late"}

@@ -81,7 +81,6 @@ import subprocess, sys
 from pytest_isotherm import start_cluster
 
 with start_cluster() as cluster:
-    subprocess.run(["./tables.sh"], env=cluster.env, check=True, stdout=sys.stderr)
     subprocess.run([sys.executable, "first_invoice.py", *cluster.addresses], check=True)
 """
     shown = re.findall(r"first_invoice\.py.*?```text\n(.*?)```", (PAGES / "recipes.md").read_text(), re.DOTALL)[0]

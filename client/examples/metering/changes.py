@@ -1,61 +1,50 @@
-"""Settles and releases reservations, and corrects events.
+"""Settles and releases reservations, and corrects events. The store keeps the counters.
 
-A change returns True if it is applied, now or by an earlier call. It returns False if it never will be, because the
-month is closed or the event has ended otherwise.
+A change returns True if it is applied, now or by an earlier call. It returns False if the month is closed, or if the
+event is in another state. Units beyond those of the event are billed, but take nothing from the limits.
 """
 
 from datetime import datetime
 
-from isotherm_client import Client, Transaction
+from isotherm_client import Client, NotAppliedError, Parameter
 
-from layout import Event, check_units, escape, month_prefix
+from recording import Event, Row
 
-RESERVED = """
-    SELECT id, feature, units, sent FROM events
-    WHERE starts_with(_key, $1) AND state = 'reserved' AND sent < $2"""
+EVENT = "customer = $1 AND month = $2 AND id = $3"
+# A closed month refuses a further write. A release changes no bill, so it does not count as one.
+BILL = "billed = $4, taken = least(taken, $4), writes = writes + 1"
+RELEASE = "UPDATE events SET state = 'released', taken = 0 WHERE state = 'reserved'"
 
 
 def settle(db: Client, event: Event, units: int) -> bool:
-    """Bills the units that the work really took, even if they exceed the reservation or a limit."""
-    return change(db, event, "settle", units, before="reserved", after="counted")
+    """Bills the units that the work really took."""
+    row = change(db, event, f"UPDATE events SET state = 'counted', {BILL} WHERE state = 'reserved'", units)
+    return row.get("state") == "counted" and (row["billed"] == units or row["correction"] > 0)
 
 
 def release(db: Client, event: Event) -> bool:
-    return change(db, event, "release", 0, before="reserved", after="released")
+    return change(db, event, RELEASE).get("state") == "released"
 
 
-def correct(db: Client, event: Event, correction_id: str, units: int) -> bool:
-    """Replaces the units of a counted event. The id keeps a repeated correction from undoing a later one."""
-    return change(db, event, f"correct/{escape(correction_id)}", units, before="counted", after="counted")
+def correct(db: Client, event: Event, number: int, units: int) -> bool:
+    """Replaces the units of a counted event. Corrections are numbered from 1, so a repeated one undoes no later one."""
+    sql = f"UPDATE events SET correction = $5, {BILL} WHERE state = 'counted' AND correction < $5"
+    row = change(db, event, sql, units, number)
+    return bool(row) and (row["correction"] > number or (row["correction"], row["billed"]) == (number, units))
 
 
 def release_abandoned(db: Client, customer: str, month: str, older_than: datetime) -> None:
-    """Run this regularly. A TTL cannot do it, because a row that expires gives no units back."""
-    for event_id, feature, units, sent in db.query(RESERVED, month_prefix(customer, month), older_than).rows:
-        release(db, Event(customer, event_id, feature, int(units), sent))
+    """Run this regularly, for reservations whose work has died."""
+    db.execute(f"{RELEASE} AND customer = $1 AND month = $2 AND sent < $3", customer, month, older_than, in_parts=True)
 
 
-def change(db: Client, event: Event, name: str, units: int, *, before: str, after: str) -> bool:
-    check_units(units)
-
-    def apply(txn: Transaction) -> bool:
-        row = txn.get_json(event.key)
-        if row is None or not event.matches(row):
-            raise ValueError(f"{event} is not stored")
-        changes = row.get("changes", {})
-        if name in changes:
-            if changes[name] != units:
-                raise ValueError(f"{name} of {event} was applied with {changes[name]} units")
-            return True
-        if (row["state"], before) == ("reserved", "counted"):
-            raise ValueError(f"{event} has to be settled first")
-        # A release changes no bill, so a closed month still allows it.
-        if row["state"] != before or (after == "counted" and txn.get(event.prefix + "status")):
-            return False
-        # Without a bound, because units must come back even if the counter is above a lowered limit.
-        for counter in event.counters:
-            txn.add(counter, units - row["taken"])
-        txn.put(event.key, {**row, "state": after, "taken": units, "changes": {**changes, name: units}})
-        return True
-
-    return db.transaction(apply)
+def change(db: Client, event: Event, update: str, *parameters: Parameter) -> Row:
+    """Returns the row after the update, or no columns if there is no row or the month has refused the update."""
+    key = (event.customer, event.month, event.id)
+    try:
+        db.execute(f"{update} AND {EVENT}", *key, *parameters)
+    except NotAppliedError as error:
+        if error.sqlstate == "23514" and "event_writes" in str(error):
+            return {}
+        raise
+    return next(iter(db.query(f"SELECT * FROM events WHERE {EVENT}", *key).records()), {})

@@ -1,25 +1,43 @@
 """Records events. An id counts at most once, so call again after any error of the cluster."""
 
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, Literal
 
-from isotherm_client import FORGOTTEN, Client, Committed, GuardFailedError, IsothermError, Operation, op
-
-from layout import CLOSED, EXPIRED, Event
-from plans import Limits, limits_of
+from isotherm_client import Client, RowOutcome
 
 Row = dict[str, Any]
+# So many of the longest ids fit into the parameters of a statement.
+IDS_AT_ONCE = 50
+
+
+@dataclass(frozen=True)
+class Event:
+    """The sender chooses the id and the time, and repeats both. An id belongs to its customer and month."""
+
+    customer: str
+    id: str
+    feature: str
+    units: int
+    sent: datetime
+
+    @property
+    def month(self) -> str:
+        return f"{self.sent.astimezone(UTC):%Y-%m}"
+
+    def row(self, state: str, taken: int, billed: int) -> Row:
+        day = self.sent.astimezone(UTC).date()
+        return {**vars(self), "month": self.month, "day": day, "state": state, "taken": taken, "billed": billed}
 
 
 @dataclass(frozen=True)
 class Answer:
     """The first four states are stored with the event, and the others mean that nothing was written."""
 
-    state: Literal["counted", "refused", "reserved", "released", "conflict", "late", "expired"]
-    # Of a refusal: the month or the day whose limit was in the way, and the units that were left of it.
-    period: str | None = None
+    state: Literal["counted", "refused", "reserved", "released", "invalid", "conflict", "late", "expired"]
+    # The counter that has refused the event, or what is wrong with an invalid one.
+    why: str | None = None
     remaining: int | None = None
 
 
@@ -28,75 +46,72 @@ def record(db: Client, event: Event) -> Answer:
 
 
 def record_all(db: Client, events: Sequence[Event]) -> list[Answer]:
-    """Takes up to 1,000 events, which fit into a request with any names. They compete for a limit in any order."""
-    return admit(db, events, limits_of(db, events), "counted")
+    """Takes up to 1,000 events, which fit into a request with any names."""
+    return admit(db, events, [event.row("counted", event.units, event.units) for event in events])
 
 
 def reserve(db: Client, event: Event) -> Answer:
     """Takes the units from the limits, but bills nothing until the event is settled."""
-    return admit(db, [event], limits_of(db, [event]), "reserved")[0]
+    return admit(db, [event], [event.row("reserved", event.units, 0)])[0]
 
 
 def backfill(db: Client, events: Sequence[Event]) -> list[Answer]:
-    """Counts usage that has already happened, whatever the limits are. An id that was refused stays refused."""
-    return admit(db, events, [(None, None)] * len(events), "counted")
+    """Bills usage that has already happened, and takes nothing from the limits."""
+    return admit(db, events, [event.row("counted", 0, event.units) for event in events])
 
 
-def taking(event: Event, limits: Limits) -> list[Operation]:
-    return [op.add(key, event.units, max=limit) for key, limit in zip(event.counters, limits, strict=True)]
-
-
-def storing(event: Event, row: Row) -> list[Operation]:
-    return [op.check_absent(event.prefix + "status"), op.check_absent(event.key), op.put(event.key, row)]
-
-
-def admit(db: Client, events: Sequence[Event], limits: Sequence[Limits], state: str) -> list[Answer]:
-    rows = [{**event.content, "state": state, "taken": event.units} for event in events]
-    outcomes = db.transact_many(taking(e, limits[at]) + storing(e, rows[at]) for at, e in enumerate(events))
-    over = {at: o for at, o in enumerate(outcomes) if isinstance(o, GuardFailedError) and o.reason == "ABOVE_MAX"}
-    for at, refusal in refusals(db, events, limits, over).items():
-        rows[at] |= refusal
-    # A duplicate can fail at a limit too. So a refusal holds only once it is stored under the id.
-    for at, outcome in zip(over, db.transact_many(storing(events[at], rows[at]) for at in over), strict=True):
-        outcomes[at] = outcome
-    return answers(db, events, rows, outcomes)
-
-
-def refusals(
-    db: Client, events: Sequence[Event], limits: Sequence[Limits], over: dict[int, GuardFailedError]
-) -> dict[int, Row]:
-    """A guard usually says what it saw. The other counters are read together."""
-    unseen = [events[at].counters[failed.position] for at, failed in over.items() if failed.seen is FORGOTTEN]
-    read = (entry.value if entry else None for entry in db.get_many(unseen))
-    rows = {}
-    for at, failed in over.items():
-        used = next(read) if failed.seen is FORGOTTEN else failed.seen
-        period, limit = events[at].periods[failed.position], limits[at][failed.position] or 0
-        rows[at] = {"state": "refused", "taken": 0, "period": period, "remaining": max(limit - int(used or 0), 0)}
-    return rows
-
-
-def answers(
-    db: Client, events: Sequence[Event], rows: list[Row], outcomes: Sequence[Committed | IsothermError]
-) -> list[Answer]:
-    """Where a transaction has failed, the row that was stored first decides, or else the status of the month."""
-    unseen = []
-    for at, outcome in enumerate(outcomes):
-        if isinstance(outcome, Committed):
-            continue
-        # An unknown outcome, or a counter that is no integer, must not pass for a refusal.
-        if not isinstance(outcome, GuardFailedError) or outcome.reason != "EXISTS":
-            raise outcome
-        if isinstance(outcome.seen, bytes) and outcome.seen not in (CLOSED, EXPIRED):
-            rows[at] = json.loads(outcome.seen)
-        else:
-            unseen.append(at)
-    # Both are read at one timestamp, so "late" is never said of an event that was billed and then deleted.
-    read = db.get_many(key for at in unseen for key in (events[at].key, events[at].prefix + "status"))
-    for at, first, status in zip(unseen, read[::2], read[1::2], strict=True):
-        state = "late" if status and status.value == CLOSED else "expired"
-        rows[at] = first.json() if first else {**events[at].content, "state": state}
-    return [
-        Answer(row["state"], row.get("period"), row.get("remaining")) if event.matches(row) else Answer("conflict")
-        for event, row in zip(events, rows, strict=True)
+def admit(db: Client, events: Sequence[Event], rows: list[Row]) -> list[Answer]:
+    outcomes = insert_billed(db, "events", rows)
+    # A refusal is stored under the id too, so that a later delivery is not billed after all.
+    refusals = [
+        {**event.row("refused", 0, 0), "refused_by": outcome.counter, "remaining": outcome.remaining}
+        for event, outcome in zip(events, outcomes, strict=True)
+        if outcome.counter in ("monthly", "daily")
     ]
+    insert_billed(db, "events", refusals)
+    answers = {
+        at: Answer(rows[at]["state"]) if outcome.status == "stored" else Answer("invalid", outcome.message)
+        for at, outcome in enumerate(outcomes)
+        if outcome.status in ("stored", "invalid")
+    }
+    earlier = stored_answers(db, [event for at, event in enumerate(events) if at not in answers])
+    return [answers.get(at) or earlier[event] for at, event in enumerate(events)]
+
+
+def insert_billed(db: Client, table: str, rows: list[Row]) -> list[RowOutcome]:
+    """The first row of a month is refused until that month exists. A closed month refuses all rows."""
+    outcomes = insert(db, table, rows)
+    if any(outcome.counter in ("event_writes", "adjustment_writes") for outcome in outcomes):
+        insert(db, "months", [{"customer": row["customer"], "month": row["month"]} for row in rows])
+        outcomes = insert(db, table, rows)
+    return outcomes
+
+
+def insert(db: Client, table: str, rows: list[Row]) -> list[RowOutcome]:
+    """Raises the error of a row that has no outcome, which must not pass for a refusal."""
+    outcomes = db.insert(table, rows)
+    if errors := [outcome.error for outcome in outcomes if outcome.error]:
+        raise errors[0]
+    return outcomes
+
+
+def stored_answers(db: Client, events: Sequence[Event]) -> dict[Event, Answer]:
+    """The row that was stored first decides. Without a row, the month is closed."""
+    answers = {}
+    for month in {(event.customer, event.month) for event in events}:
+        own, rows = [event for event in events if (event.customer, event.month) == month], dict[str, Row]()
+        for at in range(0, len(own), IDS_AT_ONCE):
+            ids = [event.id for event in own[at : at + IDS_AT_ONCE]]
+            listed = ", ".join(f"${number + 3}" for number in range(len(ids)))
+            sql = f"SELECT * FROM events WHERE customer = $1 AND month = $2 AND id IN ({listed})"
+            rows |= {row["id"]: row for row in db.query(sql, *month, *ids).records(floats=True)}
+        for event in own:
+            if (row := rows.get(event.id)) is None:
+                # This is read after the rows, so "late" is never said of an event that was billed and then deleted.
+                [(is_expired,)] = db.query("SELECT is_expired FROM months WHERE customer = $1 AND month = $2", *month).rows
+                answers[event] = Answer("expired" if is_expired else "late")
+            elif (row["feature"], row["units"], row["sent"]) == (event.feature, event.units, event.sent):
+                answers[event] = Answer(row["state"], row["refused_by"], row["remaining"])
+            else:
+                answers[event] = Answer("conflict")
+    return answers
