@@ -38,6 +38,14 @@ def direct(addresses):
 
 
 @pytest.fixture
+def drops_tables(cluster, direct):
+    """Declared tables would change what later tests see."""
+    yield
+    if names := [table["name"] for table in cluster.run("table", "list")]:
+        direct.execute(f"DROP TABLE {', '.join(names)}")
+
+
+@pytest.fixture
 def lossy(addresses):
     """The address of a proxy that loses the first response to every other write."""
     seen = set()

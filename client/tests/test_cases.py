@@ -10,7 +10,7 @@ from harness.process import ROOT
 from wire import Tagged
 
 METHODS = """get get_json get_entry get_many timestamp put delete compare_and_set increment add expire persist ttl batch
-    transact transact_many transaction query scan watch watch_query"""
+    transact transact_many transaction query insert execute execute_block scan watch watch_query"""
 HELPERS = {
     "D": Decimal,
     "time": lambda text: Tagged("$time", text),
@@ -28,12 +28,14 @@ def cases():
 @pytest.mark.parametrize(
     "driver", ["blocking", "asyncio", "typescript", "blocking-oldest", "asyncio-oldest"], indirect=True
 )
-def test_case(driver, addresses, prefix, lines):
+def test_case(request, driver, addresses, prefix, lines):
+    if any("CREATE TABLE" in line for line in lines):
+        request.getfixturevalue("drops_tables")
     assert any(" -> " in line for line in lines)
     with driver.connect(addresses) as client:
         names = {**HELPERS, **{method: getattr(client, method) for method in METHODS.split()}}
         for line in lines:
-            call, _, expected = line.replace("~", prefix).partition(" -> ")
+            call, _, expected = line.replace("~", prefix).replace("^", prefix.rstrip("/")).partition(" -> ")
             if not expected:
                 exec(call, names)  # noqa: S102
                 continue

@@ -17,7 +17,7 @@ NAMES = ["a", "a_b", "a-b", "a%", "a/b", "a%2Fb", "a/2026-05", "a\\_b", "a'\"\0Ã
 
 
 @pytest.fixture(autouse=True)
-def empty_cluster(direct):
+def empty_cluster(direct, drops_tables):
     direct.batch([op.delete(entry.key_bytes) for entry in direct.scan("", keys_only=True)])
 
 

@@ -4,7 +4,7 @@ import typescript from 'typescript-eslint';
 
 // Each module of src may import only the stubs and the modules before it, so imports, even of types, form no cycle.
 const MODULES = `warnings json values errors credentials options known-options failure transport joining budget attempts
-  stream delivery hold op reads scan sql watch writes transaction client index`.split(/\s+/);
+  stream delivery hold op reads scan sql execute insert watch writes transaction client index`.split(/\s+/);
 
 const importsOnlyEarlierModules = MODULES.map((name, position) => {
   const regex = `^\\./(?!stubs/|(${MODULES.slice(0, position).join('|')})\\.js$)`;

@@ -34,7 +34,7 @@ function invoke(target: unknown, [name, given, options]: Step): unknown {
   if (name === 'expire') args = [given[0], milliseconds(given[1])];
   if (name === 'compare_and_set') args = given.map((value) => value ?? undefined);
   if (name === 'increment') args = [given[0], given[1]];
-  if (name.endsWith('query')) args = [given[0], given.slice(1)];
+  if (name.endsWith('query') || name === 'execute') args = [given[0], given.slice(1)];
   const method = (target as Fields)[name === 'ttl' ? 'ttlMs' : camel(name)] as (...all: unknown[]) => unknown;
   return method.call(target, ...args, optionsOf(options));
 }

@@ -57,7 +57,7 @@ async def insert(attempts: Attempts, table: str, rows: Iterable[Mapping[str, Any
 
 def _row(at: int, row: Mapping[str, Any], columns: list[str]) -> pb.InsertRow:
     def value(name: str) -> pb.SqlValue:
-        given = row.get(name)
+        given: Any = row.get(name)
         is_document = isinstance(given, Mapping | list | tuple)
         return parameter(f"{name} of row {at}", value_bytes(given).decode() if is_document else given)
 

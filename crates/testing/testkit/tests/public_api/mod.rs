@@ -4,6 +4,7 @@ mod every_node;
 mod expiry;
 mod request_ids;
 mod requests;
+mod table_writes;
 mod transact_many;
 mod transactions;
 
