@@ -30,6 +30,7 @@ from harness.benchmarks import (
     steady,
     steady_leaders,
     syncs,
+    tables,
     totals,
     tpch,
     transfers,
@@ -45,6 +46,7 @@ class Benchmark(Protocol):
 
 BENCHMARKS: dict[str, Benchmark] = {
     "meter": meter,
+    "tables": tables,
     "event-bytes": event_bytes,
     "compare": compare,
     "tpch": tpch,

@@ -1,6 +1,6 @@
 """Usage events against quotas, beside PostgreSQL.
 
-An event is the core of the transaction of [the manual's recipe](../docs/book/programming/recipes.md#usage-metering-with-a-quota), by
+An event is [one transaction](../ARCHITECTURE.md#a-metering-transaction) that adds to a counter, checks the id and stores a row, by
 unary gRPC. There are 5,000 customers of skewed sizes, 2 % duplicates and 2 % refusals. "Spread" has `BENCH_RANGES` ranges
 of similar load, and every transaction spans two of them, whose leaders begin on two nodes. "One-range" has such ranges too, but each
 counter lies beside its events. "Default" has the default ranges and settings. PostgreSQL waits for one of two standbys,

@@ -68,6 +68,6 @@ impl Work for Transfers {
     }
 }
 
-fn require(holds: bool, otherwise: &str) -> Result<(), CallError> {
+pub fn require(holds: bool, otherwise: &str) -> Result<(), CallError> {
     if holds { Ok(()) } else { Err(ClientError::new(ErrorKind::Condition, otherwise).into()) }
 }

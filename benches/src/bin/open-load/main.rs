@@ -2,14 +2,18 @@
 
 mod keys;
 mod redis_port;
+mod tables;
 
 use clap::{Parser, ValueEnum};
 use isotherm_client::{Client, ClientOptions};
-use isotherm_loadgen::{Interval, Links, Metering, Offer, Patience, Recipe, Step, Work, top_rate};
+use isotherm_loadgen::{
+    Interval, Links, Metering, Offer, Patience, Recipe, RequestIds, Step, Work, top_rate,
+};
 use isotherm_sample_events::{Ledger, Mix};
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
+use tables::{BATCH, Way, Writes};
 
 const PATIENCE: Patience = Patience { deadline: Duration::from_secs(2), tries: 3 };
 
@@ -22,6 +26,12 @@ enum Workload {
     Transfers,
     /// SET on the Redis port
     Redis,
+    /// Batches of usage events by Insert, into the table `events`
+    Inserts,
+    /// The same batches by TransactMany
+    Batches,
+    /// Puts of the rows of those events
+    Rows,
 }
 
 impl Workload {
@@ -29,8 +39,14 @@ impl Workload {
     fn waiting_clients(self) -> u64 {
         match self {
             Self::Events | Self::Transfers => 256,
-            Self::Puts | Self::Gets | Self::Redis => 2048,
+            Self::Puts | Self::Gets | Self::Redis | Self::Rows => 2048,
+            Self::Inserts | Self::Batches => 4,
         }
+    }
+
+    /// What one operation adds to the top rate.
+    fn weight(self) -> f64 {
+        if matches!(self, Self::Inserts | Self::Batches) { BATCH as f64 } else { 1.0 }
     }
 }
 
@@ -45,6 +61,9 @@ struct Args {
     clients: u16,
     #[arg(long)]
     rust_client: bool,
+    /// Of the keys of events
+    #[arg(long, default_value = "bench-meter/")]
+    prefix: String,
     #[arg(
         long,
         value_name = "RATE:SECONDS",
@@ -62,17 +81,22 @@ impl Args {
         if self.rust_client {
             return Ok(Links::rust(&self.servers, self.clients.into(), PATIENCE.deadline).await?);
         }
-        let client = Client::connect(ClientOptions {
-            meta: self.servers.clone(),
-            ..ClientOptions::default()
-        })?;
-        Ok(Links::grpc(&client, self.clients.into(), PATIENCE.deadline).await?)
+        Ok(Links::grpc(&self.client()?, self.clients.into(), PATIENCE.deadline).await?)
+    }
+
+    fn client(&self) -> anyhow::Result<Client> {
+        let options = ClientOptions { meta: self.servers.clone(), ..ClientOptions::default() };
+        Ok(Client::connect(options)?)
+    }
+
+    async fn writes(&self, way: Way) -> anyhow::Result<Arc<dyn Work>> {
+        Ok(Arc::new(Writes::new(self.links().await?, way, self.prefix.clone())))
     }
 
     async fn work(&self) -> anyhow::Result<Arc<dyn Work>> {
         Ok(match self.workload {
             Workload::Events => {
-                let recipe = Recipe { prefix: "bench-meter/".to_owned(), is_together: false };
+                let recipe = Recipe { prefix: self.prefix.clone(), is_together: false };
                 Arc::new(Metering::new(
                     recipe,
                     self.links().await?,
@@ -85,6 +109,11 @@ impl Args {
             Workload::Gets => Arc::new(keys::Gets::of_new_rows(self.links().await?).await?),
             Workload::Transfers => Arc::new(keys::Transfers(self.links().await?)),
             Workload::Redis => Arc::new(redis_port::Sets::new(&self.servers, self.clients.into())?),
+            Workload::Inserts => self.writes(Way::Insert).await?,
+            Workload::Batches => {
+                self.writes(Way::TransactMany(RequestIds::start(&self.client()?).await?)).await?
+            }
+            Workload::Rows => self.writes(Way::Put).await?,
         })
     }
 }
@@ -97,7 +126,7 @@ async fn main() -> anyhow::Result<()> {
         let rate =
             top_rate(work, PATIENCE, args.workload.waiting_clients(), Duration::from_secs(seconds))
                 .await;
-        serde_json::json!({ "ops_per_s": rate })
+        serde_json::json!({ "ops_per_s": rate * args.workload.weight() })
     } else {
         // The harness waits for the same line as from `bench meter`.
         eprintln!("sending events");
