@@ -8,12 +8,13 @@ set -euo pipefail
 BIN=$(realpath --canonicalize-existing "${BIN:?"set it to the path of the isotherm binary"}")
 LINK=${BINDIR:?"set it to the directory for the command isotherm"}/isotherm
 export ISOTHERM_OUTPUT=table # readable output, also through a pipe
-# The exit code of a transaction whose condition does not hold.
+# The exit code of a write that a constraint or a bound refuses.
 REFUSED=5
 
-add_calls() {
-    echo "\$ echo 'add calls/$1 $2 --max 100' | isotherm txn"
-    echo "add calls/$1 $2 --max 100" | "$BIN" txn 2>&1 || [ $? = $REFUSED ]
+# A second session finds its tables and rows, and shows the errors for them.
+sql() {
+    echo "\$ isotherm sql \"$1\""
+    "$BIN" sql "$1" 2>&1 || [ $? = $REFUSED ] || [ "$is_repeated" = 1 ]
 }
 
 # An installed binary is faster than this one, so it is not replaced.
@@ -34,12 +35,14 @@ default_meta=${ISOTHERM_META:-127.0.0.1:7400}
 [[ $ready =~ --meta\ ([^\;]+) ]]
 export ISOTHERM_META=${BASH_REMATCH[1]}
 
-add_calls acme 70
-add_calls acme 40
-add_calls globex 5
-query='SELECT sum(_value) AS total FROM calls'
-echo "\$ isotherm sql '$query'"
-"$BIN" sql "$query"
+is_repeated=0
+if "$BIN" table show quotas >/dev/null 2>&1; then is_repeated=1; fi
+sql 'CREATE TABLE quotas (customer text PRIMARY KEY, units bigint)'
+sql 'CREATE TABLE calls (customer text, id text, units bigint, PRIMARY KEY (customer, id))'
+sql 'CREATE COUNTER used ON calls (customer) SUM (units) MAX quotas.units'
+sql "INSERT INTO quotas VALUES ('acme', 100)"
+sql "INSERT INTO calls VALUES ('acme', 'c1', 70)"
+sql "INSERT INTO calls VALUES ('acme', 'c2', 40)"
 
 echo
 echo "The cluster keeps running until you call 'isotherm down' in this directory."

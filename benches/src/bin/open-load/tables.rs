@@ -55,9 +55,9 @@ impl Writes {
                     rows: events.iter().map(row).collect(),
                 };
                 let outcomes = (**node).clone().insert(request).await?.into_inner().outcomes;
-                let are_stored = outcomes
-                    .iter()
-                    .all(|one| matches!(one.kind, Some(Outcome::Stored(_) | Outcome::Duplicate(_))));
+                let are_stored = outcomes.iter().all(|one| {
+                    matches!(one.kind, Some(Outcome::Stored(_) | Outcome::Duplicate(_)))
+                });
                 require(are_stored, "a row was not stored")
             }
             _ => require(false, "batches use gRPC: leave out --rust-client"),
@@ -87,5 +87,8 @@ fn row(event: &Event) -> InsertRow {
         Kind::Timestamp(event.time.clone()),
         Kind::Boolean(true),
     ];
-    InsertRow { values: values.map(|kind| SqlValue { kind: Some(kind) }).into(), defaults: Vec::new() }
+    InsertRow {
+        values: values.map(|kind| SqlValue { kind: Some(kind) }).into(),
+        defaults: Vec::new(),
+    }
 }

@@ -1,4 +1,4 @@
-//! The keys, rows and calls of one usage event: the core of the recipe in `docs/book/programming/recipes.md`.
+//! The keys, rows and calls of one usage event that is written by key, as in "A metering transaction" of `ARCHITECTURE.md`.
 
 use crate::link::{Ending, transact_many};
 use crate::{CallError, Link, Operation, RequestIds};

@@ -262,12 +262,8 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.v1.InvalidRow.sqlstate", Bytes(5), "a code of PostgreSQL"),
     ("isotherm.v1.InvalidRow.message", Bytes(OUTCOME_BYTES_MAX), INSERT),
     ("isotherm.v1.ExecuteRequest.statements", Items(EXECUTE_STATEMENTS_MAX), EXECUTE),
-    ("isotherm.v1.ExecuteStatement.sql", Bytes(SQL_BYTES_MAX), "crates/logic/sql/src/parse.rs"),
-    (
-        "isotherm.v1.ExecuteStatement.parameters",
-        Within(SQL_PARAMETERS_BYTES_MAX + SQL_PARAMETERS_MAX * 2 * WORD),
-        "crates/logic/sql/src/statement.rs",
-    ),
+    ("isotherm.v1.ExecuteStatement.sql", Bytes(1 << 20), EXECUTE),
+    ("isotherm.v1.ExecuteStatement.parameters", Within(REQUEST_BYTES_MAX), EXECUTE),
     ("isotherm.v1.StatementDone.command", Bytes(WORD), "the name of a statement"),
     ("isotherm.v1.Index.name", Bytes(SETTING_BYTES_MAX), "crates/logic/index/src/definition.rs"),
     (

@@ -246,7 +246,7 @@ fn readme_tour_shows_the_output_of_its_commands() {
     assert!(steps.iter().any(|step| step.command.contains("--watch")));
     assert_prints_as_shown_in(&sandbox, &steps);
 
-    // A second call finds the quota used up, and must not fail on that.
+    // A second call finds the tables and the rows, and must not fail on that.
     let output = start.output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }

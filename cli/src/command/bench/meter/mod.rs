@@ -1,4 +1,4 @@
-//! `bench meter`: the core of the manual's recipe for usage metering, as programs without the Rust client send it.
+//! `bench meter`: usage events as transactions by key, as programs without the Rust client send them.
 //!
 //! | module | contents |
 //! |---|---|

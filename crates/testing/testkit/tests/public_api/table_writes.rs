@@ -40,7 +40,8 @@ async fn rows_have_their_own_outcomes(client: &Client) {
 }
 
 async fn large_statements_return_all_rows_and_say_how_far_they_came(client: &Client) {
-    let table = "CREATE TABLE many (id integer PRIMARY KEY, n bigint CHECK (n <= 12000), note text)";
+    let table =
+        "CREATE TABLE many (id integer PRIMARY KEY, n bigint CHECK (n <= 12000), note text)";
     client.execute_sql(table).await.unwrap();
     // The result is larger than a message can be.
     let first = "INSERT INTO many SELECT n, n, $1 FROM generate_series(1, 100) AS s(n) RETURNING note, note, note";
