@@ -60,7 +60,7 @@ impl Addend {
     pub fn broken_bound(&self, sum: i128) -> Option<GuardReason> {
         match self.by.sum {
             1.. if self.max.is_some_and(|max| sum > max) => Some(GuardReason::AboveMax),
-            ..0 if self.min.is_some_and(|min| sum < min) => Some(GuardReason::BelowMin),
+            ..=-1 if self.min.is_some_and(|min| sum < min) => Some(GuardReason::BelowMin),
             _ => None,
         }
     }
