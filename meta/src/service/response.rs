@@ -42,6 +42,7 @@ responses! {
     ListNodesResponse: Unavailable,
     AllocateIdsResponse: Indeterminate,
     GetSettingsResponse: Unavailable,
+    ChangeTablesResponse: Indeterminate,
     ChangeUserResponse: Indeterminate,
     SetSettingResponse: Indeterminate,
     StatusResponse: Unavailable,

@@ -40,7 +40,9 @@ impl Open {
         let body = match reply {
             Reply::Body(body) => body,
             Reply::Error(error) => Body::Error(error),
-            Reply::Later(_) | Reply::Silence | Reply::HangUp => panic!("this is no response"),
+            Reply::Later(_) | Reply::Several(_) | Reply::Silence | Reply::HangUp => {
+                panic!("this is no response")
+            }
         };
         let _ = self.response.send(body);
     }

@@ -178,7 +178,7 @@ impl<'d> Model<'d> {
             let number = is_numbered.then_some(number);
             Ok(WriteOp { number, write: self.write(u)? })
         });
-        let ops = ops.collect::<arbitrary::Result<_>>()?;
+        let ops = ops.collect::<arbitrary::Result<Vec<_>>>()?;
         // Requests with an identity of their own have a session each.
         let has_id = is_numbered || n.is_multiple_of(2);
         let (number, seq) = if has_id { (1000 + n, REQUEST_SEQ) } else { (1, n) };
