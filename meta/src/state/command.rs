@@ -123,7 +123,7 @@ impl Command {
             Self::NoteClockLeads(_) => ClusterVersion::CONTAINMENT,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(CatalogCommand::Set { entry: Some(entry), .. })
-                if entry.has_local_times() =>
+                if entry.needs_version_13() =>
             {
                 ClusterVersion::LOCAL_TIMES
             }

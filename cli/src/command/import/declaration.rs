@@ -25,7 +25,12 @@ const KINDS: [(Kind, ColumnType, &str); 7] = [
 ];
 
 fn widened(kind: ColumnType) -> ColumnType {
-    if kind == ColumnType::Bigint { ColumnType::Numeric } else { kind }
+    match kind {
+        _ if kind.is_number() => ColumnType::Numeric,
+        ColumnType::Varchar(_) | ColumnType::Uuid => ColumnType::Text,
+        ColumnType::Jsonb => ColumnType::Json,
+        _ => kind,
+    }
 }
 
 /// Whether the column is this field, or a member of it such as `tags.region`.
@@ -189,11 +194,11 @@ impl Declaration {
     pub fn begin(&mut self, options: &Options) {
         let column = |(name, kind): (&str, Kind)| {
             let own = KINDS.iter().find(|own| own.0 == kind)?;
-            Some(Column { name: name.to_owned(), kind: own.1 })
+            Some(Column::new(name, own.1))
         };
         self.named = options.profile.named_types(&options.types).filter_map(column).collect();
-        self.fields =
-            Fields::new(self.known.as_ref().map_or(&self.named[..], Table::fields).to_vec());
+        let known = self.known.as_ref().map(|table| table.fields().cloned().collect());
+        self.fields = Fields::new(known.unwrap_or_else(|| self.named.clone()));
     }
 
     /// Fails for a row that the known table would leave out, or show with another key than its fields have.
@@ -233,7 +238,7 @@ impl Declaration {
         odd.map_or(Ok(()), refuse)?;
         // `Fields` sees only the members of the record itself.
         let is_no_member = |own: &Column| own.name == Column::VALUE || own.name.contains('.');
-        if table.fields().iter().any(is_no_member)
+        if table.fields().any(is_no_member)
             && let Some(Misfit::Value(column, text)) =
                 table.misfits(key, value, ValueKind::String).first()
         {
@@ -292,13 +297,13 @@ impl Declaration {
         if let Some(misfit) = fields.misfit() {
             return Err(self.with_advice(&misfit));
         }
-        table.fields().iter().try_for_each(|own| fields.check_spelling(&own.name))?;
+        table.fields().try_for_each(|own| fields.check_spelling(&own.name))?;
         let extra =
             fields.names().find(|own| table.columns().all(|(column, _)| !reads(column, own)));
         let is_absent = |own: &&Column| {
             own.name != Column::VALUE && fields.names().all(|name| !reads(own, name))
         };
-        match (extra, table.fields().iter().find(is_absent)) {
+        match (extra, table.fields().find(is_absent)) {
             (Some(extra), Some(Column { name: absent, .. })) => Err(format!(
                 "the rows lack the column {absent:?} of the table {name}, and have {extra:?}, which that lacks: rename it in \
                  the file, or add it with `isotherm table alter {name} --column`"

@@ -31,9 +31,7 @@ pub async fn alter(
     dropped: &[String],
 ) -> Result<(), Failure> {
     let (old, text) = find(client, name).await?;
-    if let Some(unknown) =
-        dropped.iter().find(|own| old.fields().iter().all(|one| one.name != **own))
-    {
+    if let Some(unknown) = dropped.iter().find(|own| old.fields().all(|one| one.name != **own)) {
         let why = "to remove a part of the key, change --key";
         return Err(Failure::usage(format!("the table {name} has no field {unknown:?}; {why}")));
     }
@@ -41,7 +39,8 @@ pub async fn alter(
     // The type of a part that is gone must not become that of a field.
     let stays = |own: &&Column| {
         !dropped.contains(&own.name)
-            && (old.fields().contains(own) || new_key.parts().any(|(part, _)| part == own.name))
+            && (old.fields().any(|field| field == *own)
+                || new_key.parts().any(|(part, _)| part == own.name))
     };
     let mut columns = Vec::from_iter(old.named_columns().filter(stays).cloned());
     for column in changed {

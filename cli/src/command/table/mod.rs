@@ -61,7 +61,7 @@ async fn find(client: &Client, name: &str) -> Result<(Table, String), Failure> {
 }
 
 fn describe(name: &str, table: &Table) -> Value {
-    let columns = table.columns().map(|(Column { name, kind }, part)| {
+    let columns = table.columns().map(|(Column { name, kind, .. }, part)| {
         json!({"name": name, "type": kind.name(), "in_key": part.is_some()})
     });
     json!({"name": name, "key": table.key().to_string(), "columns": Value::from_iter(columns)})
@@ -86,7 +86,7 @@ fn show(global: &Global, name: &str, table: &Table) -> Result<(), Failure> {
     if global.format() == OutputFormat::Json {
         return output::json(&describe(name, table));
     }
-    let rows = table.columns().map(|(Column { name, kind }, part)| {
+    let rows = table.columns().map(|(Column { name, kind, .. }, part)| {
         let source = if part.is_some() { table.key().to_string() } else { "the value".to_owned() };
         vec![name.clone(), kind.name().to_owned(), source]
     });

@@ -155,7 +155,9 @@ pub const INDEXES_MAX: usize = 51;
 /// Most declared tables. The state machine enforces it.
 pub const TABLES_MAX: usize = 100;
 /// Longest declaration of a table, in bytes.
-pub const TABLE_BYTES_MAX: usize = 4096;
+pub const TABLE_BYTES_MAX: usize = 32 * 1024;
+/// Most bytes of all declarations together. The state machine enforces it. Those of cluster version 12 cannot reach it.
+pub const ALL_TABLES_BYTES_MAX: usize = 512 * 1024;
 /// Most users of a cluster that has no catalog yet.
 pub const USERS_MAX: usize = 64;
 /// Most tokens of all users of such a cluster.

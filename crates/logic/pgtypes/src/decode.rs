@@ -9,7 +9,7 @@ use crate::format::{WireFormat, whole};
 use crate::interval::Interval;
 use crate::types::{Scalar, Type};
 use crate::zone::Zone;
-use crate::{array, numeric, time};
+use crate::{array, jsonb, numeric, time};
 use isotherm_plan::value::Value;
 use std::num::{IntErrorKind, ParseIntError};
 
@@ -86,6 +86,7 @@ fn parse(kind: Type, text: &str, zone: &Zone) -> Result<Value> {
         Scalar::Bytea => Value::text(bytes::parse_bytea(bytes)?),
         Scalar::Char => receive(kind, &[bytes::parse_char(bytes)])?,
         Scalar::Uuid => receive(kind, &bytes::parse_uuid(bytes)?)?,
+        Scalar::Jsonb => Value::text(jsonb::normalized(bytes)?),
         Scalar::Json | Scalar::Name | Scalar::Text | Scalar::Bpchar | Scalar::Varchar => {
             receive(kind, bytes)?
         }
@@ -119,6 +120,10 @@ fn receive(kind: Type, bytes: &[u8]) -> Result<Value> {
         Scalar::Char => whole(bytes).map(|[byte]| written(|out| bytes::write_char(byte, out)))?,
         Scalar::Uuid => whole(bytes).map(|uuid| written(|out| bytes::write_uuid(uuid, out)))?,
         Scalar::Json => Value::text(checked_json(bytes)?),
+        Scalar::Jsonb => {
+            let text = bytes.strip_prefix(&[jsonb::VERSION]).ok_or(Fault::Syntax)?;
+            Value::text(jsonb::normalized(text)?)
+        }
         // A name is not cut to 63 bytes, because prefixes and fields can be longer.
         Scalar::Name | Scalar::Text | Scalar::Bpchar | Scalar::Varchar => {
             Value::text(checked_text(bytes)?)

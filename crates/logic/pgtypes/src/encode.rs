@@ -10,7 +10,7 @@ use crate::interval::Interval;
 use crate::numeric::with_digits;
 use crate::types::{Scalar, Type};
 use crate::zone::Zone;
-use crate::{array, time};
+use crate::{array, jsonb, time};
 use isotherm_plan::value::Value;
 
 /// A borrowed [`Datum`].
@@ -164,7 +164,8 @@ fn write_text(scalar: Scalar, format: WireFormat, text: &[u8], out: &mut Vec<u8>
         (Scalar::Uuid, Binary) => out.extend_from_slice(&bytes::parse_uuid(text)?),
         (Scalar::Interval, Text) => Interval::parse(text)?.write(out),
         (Scalar::Interval, Binary) => Interval::parse(text)?.send(out),
-        (Scalar::Json, _) => out.extend_from_slice(checked_json(text)?),
+        (Scalar::Jsonb, Binary) => out.extend([jsonb::VERSION].iter().chain(checked_json(text)?)),
+        (Scalar::Json | Scalar::Jsonb, _) => out.extend_from_slice(checked_json(text)?),
         _ => out.extend_from_slice(checked_text(text)?.as_bytes()),
     }
     Ok(())

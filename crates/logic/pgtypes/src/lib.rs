@@ -14,6 +14,7 @@ mod format;
 #[cfg(test)]
 mod fuzz_tests;
 mod interval;
+mod jsonb;
 mod numeric;
 mod rows;
 #[cfg(test)]

@@ -26,6 +26,7 @@ pub enum Scalar {
     Interval,
     Numeric,
     Uuid,
+    Jsonb,
 }
 
 /// One row for each [`Scalar`], in its order: the type, its OID, the OID of its array, its name in `pg_type`, its name in
@@ -51,6 +52,7 @@ const SCALARS: &[(Scalar, u32, u32, &str, &str, i16)] = &[
     (Scalar::Interval, 1186, 1187, "interval", "interval", 16),
     (Scalar::Numeric, 1700, 1231, "numeric", "numeric", -1),
     (Scalar::Uuid, 2950, 2951, "uuid", "uuid", 16),
+    (Scalar::Jsonb, 3802, 3807, "jsonb", "jsonb", -1),
 ];
 
 impl Scalar {
@@ -102,7 +104,7 @@ pub struct Type {
     pub scalar: Scalar,
     /// Arrays have one dimension.
     pub is_array: bool,
-    /// Most digits of a `numeric` that also has a scale.
+    /// Most digits of a `numeric` that also has a scale, or most characters of a `varchar`.
     pub precision: Option<u16>,
     /// The least number of decimal places with which a `numeric` is shown.
     pub scale: Option<u16>,
@@ -139,8 +141,11 @@ impl Type {
         if self.is_array { -1 } else { SCALARS[self.scalar as usize].5 }
     }
 
-    /// Its precision and scale as one number, or -1.
+    /// Its length, or its precision and scale, as one number; -1 if it has neither.
     pub fn modifier(self) -> i32 {
+        if let (Scalar::Varchar, Some(length)) = (self.scalar, self.precision) {
+            return i32::from(length) + 4;
+        }
         self.precision
             .zip(self.scale)
             .map_or(-1, |(all, places)| (i32::from(all) << 16) + i32::from(places) + 4)
@@ -152,6 +157,8 @@ impl fmt::Display for Type {
         f.write_str(SCALARS[self.scalar as usize].4)?;
         if let Some((precision, scale)) = self.precision.zip(self.scale) {
             write!(f, "({precision},{scale})")?;
+        } else if let (Scalar::Varchar, Some(length)) = (self.scalar, self.precision) {
+            write!(f, "({length})")?;
         }
         f.write_str(if self.is_array { "[]" } else { "" })
     }

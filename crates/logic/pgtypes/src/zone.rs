@@ -71,13 +71,13 @@ impl Zone {
     }
 
     /// The offset from UTC at an instant. Both are in microseconds.
-    pub(crate) fn offset_at(&self, instant: i64) -> i64 {
+    pub fn offset_at(&self, instant: i64) -> i64 {
         let Some((_, rules)) = &self.rules else { return 0 };
         i64::from(rules.to_offset(timestamp(instant)).seconds()) * SECOND
     }
 
     /// The offset from UTC at a local time. A time that the clocks skip or repeat gets the later of its two instants.
-    pub(crate) fn offset_of(&self, local: i64) -> i64 {
+    pub fn offset_of(&self, local: i64) -> i64 {
         let Some((_, rules)) = &self.rules else { return 0 };
         let (AmbiguousOffset::Unambiguous { offset }
         | AmbiguousOffset::Gap { before: offset, .. }

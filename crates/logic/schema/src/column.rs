@@ -1,77 +1,12 @@
-//! The columns of a table, and their types.
+//! The columns of a table.
 
-use isotherm_plan::batch::{Cell, Field, Records, Step};
-use isotherm_plan::expr::Op;
+use crate::column_type::ColumnType;
+use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_plan::value::Value;
 use std::fmt;
 use std::str::FromStr;
 
 const NAME_BYTES_MAX: usize = 128;
-
-/// What the values of a column are, under PostgreSQL's names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum ColumnType {
-    Text,
-    Bigint,
-    Numeric,
-    Boolean,
-    Date,
-    /// A local time, in a zone that the rows do not name.
-    Timestamp,
-    Timestamptz,
-    /// Objects and arrays.
-    Json,
-}
-
-impl ColumnType {
-    /// All types.
-    pub const ALL: [Self; 8] = {
-        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamp, Timestamptz};
-        [Text, Bigint, Numeric, Boolean, Date, Timestamp, Timestamptz, Json]
-    };
-
-    /// The name of the type in a declaration.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Text => "text",
-            Self::Bigint => "bigint",
-            Self::Numeric => "numeric",
-            Self::Boolean => "boolean",
-            Self::Date => "date",
-            Self::Timestamp => "timestamp",
-            Self::Timestamptz => "timestamptz",
-            Self::Json => "json",
-        }
-    }
-
-    /// The operation that converts stored values to this type, and is invalid for those that do not fit. `None` for text,
-    /// which fits everything.
-    pub fn conversion(self) -> Option<Op> {
-        Some(match self {
-            Self::Text => return None,
-            Self::Bigint => Op::OnlyInteger,
-            Self::Numeric => Op::ToNumber,
-            // Unlike a cast, this does not take 5 for true.
-            Self::Boolean => Op::And,
-            Self::Date => Op::OnlyDate,
-            Self::Timestamp => Op::OnlyLocalTime,
-            Self::Timestamptz => Op::CastTimestamp,
-            Self::Json => Op::OnlyJson,
-        })
-    }
-
-    /// Whether every statement can use this cell.
-    pub fn fits(self, cell: Cell<'_>) -> bool {
-        match (self, cell.value()) {
-            (_, Value::Null) => true,
-            (Self::Json, _) => cell.json() != Value::Invalid,
-            // A comparison takes fewer spellings than the conversion does.
-            (Self::Timestamptz, value) => value.to_time().is_some(),
-            (_, value) => self.conversion().is_none_or(|op| op.apply(&[value]) != Value::Invalid),
-        }
-    }
-}
 
 /// The path that a column called `tags.region` reads in a row which has no field of exactly that name.
 pub fn nested_path(name: &[u8]) -> Option<Vec<Step>> {
@@ -80,18 +15,43 @@ pub fn nested_path(name: &[u8]) -> Option<Vec<Step>> {
         .then(|| names().map(|own| Step::Exact(own.to_vec())).collect())
 }
 
+/// What a write by table stores in a column that it leaves out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ColumnDefault {
+    /// A value of the column's type, which is not null.
+    Constant(Value),
+    /// `now()`.
+    Now,
+    /// `gen_random_uuid()`.
+    RandomUuid,
+}
+
 /// A field of the rows, a part of their keys, or their whole value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
-    /// The exact name of the field or the part, or [`Self::VALUE`].
+    /// Its exact name, which can be [`Self::VALUE`].
     pub name: String,
     /// Its type.
     pub kind: ColumnType,
+    /// The name of its field, if that differs: the column was renamed, or an earlier column had its name.
+    pub stored_as: Option<String>,
+    /// Whether it refuses null. A part of the key always does.
+    pub not_null: bool,
+    /// Its default.
+    pub default: Option<ColumnDefault>,
+    /// Its value in a row that lacks the field, which is the default with which it was added.
+    pub missing: Option<Value>,
 }
 
 impl Column {
     /// The name of the whole value.
     pub const VALUE: &str = "_value";
+
+    /// A column that can be null, and has no default.
+    pub fn new(name: impl Into<String>, kind: ColumnType) -> Self {
+        let name = name.into();
+        Self { name, kind, stored_as: None, not_null: false, default: None, missing: None }
+    }
 
     /// Refuses a name that no column can have.
     pub fn check_name(name: &str) -> Result<(), String> {
@@ -108,12 +68,41 @@ impl Column {
         Ok(())
     }
 
+    /// The name of its field in the rows.
+    pub fn stored_name(&self) -> &str {
+        self.stored_as.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Whether it is the whole value of the rows.
+    pub fn is_whole_value(&self) -> bool {
+        self.stored_name() == Self::VALUE
+    }
+
     /// The field that the column reads, unless it is a part of the key.
     pub fn field(&self) -> Field {
-        match self.name.as_str() {
+        match self.stored_name() {
             Self::VALUE => Field::Value,
             name => Field::Path(vec![Step::Exact(name.into())], Records::All),
         }
+    }
+
+    /// Its default in SQL, as PostgreSQL shows it.
+    pub fn default_text(&self) -> Option<String> {
+        Some(match self.default.as_ref()? {
+            ColumnDefault::Now => "now()".to_owned(),
+            ColumnDefault::RandomUuid => "gen_random_uuid()".to_owned(),
+            ColumnDefault::Constant(value) => {
+                let text = String::from_utf8_lossy(&self.kind.spell(value)?).into_owned();
+                match value {
+                    Value::Bool(_) | Value::Number(_) => text,
+                    _ => {
+                        let scalar = self.kind.pg_type().scalar;
+                        let kind = isotherm_pgtypes::Type::from(scalar);
+                        format!("'{}'::{kind}", text.replace('\'', "''"))
+                    }
+                }
+            }
+        })
     }
 }
 
@@ -123,17 +112,15 @@ impl FromStr for Column {
     /// Reads `NAME:TYPE`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, written) = text.rsplit_once(':').unwrap_or((text, ""));
-        let kind = ColumnType::ALL.into_iter().find(|own| own.name().eq_ignore_ascii_case(written));
-        let Some(kind) = kind else {
-            let all = ColumnType::ALL.map(ColumnType::name).join(", ");
-            return Err(format!("write a column as NAME:TYPE, with one of the types {all}"));
-        };
-        Self::check_name(name).map(|()| Self { name: name.to_owned(), kind })
+        let kind: ColumnType = written
+            .parse()
+            .map_err(|types| format!("write a column as NAME:TYPE, with {types}"))?;
+        Self::check_name(name).map(|()| Self::new(name, kind))
     }
 }
 
 impl fmt::Display for Column {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.name, self.kind.name())
+        write!(f, "{}:{}", self.name, self.kind)
     }
 }

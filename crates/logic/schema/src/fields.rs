@@ -1,6 +1,7 @@
 //! The types that all rows of a table prove for their fields.
 
-use crate::column::{Column, ColumnType};
+use crate::column::Column;
+use crate::column_type::ColumnType;
 use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, members};
 use isotherm_plan::value::{TextKind, Time, Value};
@@ -233,7 +234,7 @@ impl Fields {
     /// The first named column with a value that does not fit it, in a sentence.
     pub fn misfit(&self) -> Option<String> {
         self.by_name.iter().find_map(|(name, seen)| {
-            let (value, kind) = (seen.misfit.as_ref()?, seen.named?.name());
+            let (value, kind) = (seen.misfit.as_ref()?, seen.named?);
             Some(format!(
                 "{value} does not fit the {kind} column {:?}",
                 String::from_utf8_lossy(name)
@@ -275,7 +276,7 @@ impl Fields {
             }
             self.check_spelling(name)?;
             match seen.named.map_or_else(|| seen.proven(id == Some(name)), Ok) {
-                Ok(kind) => all.push(Column { name: name.to_owned(), kind }),
+                Ok(kind) => all.push(Column::new(name, kind)),
                 Err((why, kinds)) => {
                     let mut flags =
                         Vec::from_iter(kinds.iter().map(|kind| flag(name, Some(*kind))));

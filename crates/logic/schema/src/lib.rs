@@ -1,18 +1,36 @@
-//! Declared tables (ADR 0059). A declaration is a view of stored rows: a [`KeyPattern`] selects them, and each [`Column`] has a type.
-//! No I/O.
+//! Declared tables (ADR 0059). A [`KeyPattern`] selects the rows of a table, and each [`Column`] has a type. No I/O, no clock.
 //!
-//! The meta service stores each [`Table`] as a setting, and SQL finds it among the [`Tables`]. Errors are sentences for the user.
+//! The meta service stores each [`Declaration`] as a setting, and the other processes find its [`Table`] among the [`Tables`].
+//! A leader calls [`Tables::check`] for every put. A writer makes a [`Row`] with [`Column::assign`], and stores what
+//! [`Table::encode`] returns. Errors are sentences for the user.
 
+mod assign;
+mod check;
 mod column;
+mod column_type;
+mod counter;
+mod declaration;
 mod fields;
 mod pattern;
+mod predicate;
+mod row;
 mod suggestion;
 mod table;
+mod tables;
 #[cfg(test)]
 mod tests;
+mod violation;
 
-pub use column::{Column, ColumnType, nested_path};
+pub use check::{Misfit, Part};
+pub use column::{Column, ColumnDefault, nested_path};
+pub use column_type::ColumnType;
+pub use counter::{Bound, Counter, CounterSum};
+pub use declaration::{Declaration, TableState};
 pub use fields::Fields;
 pub use pattern::{KeyPattern, with_doubled_braces};
+pub use predicate::{Check, Predicate};
+pub use row::{Encoded, Row};
 pub use suggestion::{Suggester, Suggestion};
-pub use table::{Misfit, Part, Table, Tables};
+pub use table::Table;
+pub use tables::Tables;
+pub use violation::Violation;

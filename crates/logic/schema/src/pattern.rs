@@ -89,6 +89,41 @@ impl KeyPattern {
         self.shape().into_iter().take_while(|byte| *byte != key_shape::PART).collect()
     }
 
+    /// The key with these `parts`, which it escapes. With fewer parts, the prefix of all keys that begin with them.
+    pub fn key(&self, mut parts: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+        let mut key = Vec::with_capacity(64);
+        for (at, segment) in self.segments.iter().enumerate() {
+            key.extend((at > 0).then_some(b'/'));
+            key.extend(segment.literal.bytes());
+            if segment.part.is_some() {
+                let Some(part) = parts.next() else { break };
+                key.extend(key_shape::escaped(part.as_ref()));
+            }
+        }
+        key
+    }
+
+    /// Whether some key fits both patterns.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let admits = |open: &KeySegment, own: &KeySegment| {
+            open.part.is_some()
+                && own.literal.starts_with(&open.literal)
+                && (own.part.is_some() || own.literal.len() > open.literal.len())
+        };
+        self.segments.len() == other.segments.len()
+            && (self.segments.iter().zip(&other.segments))
+                .all(|(a, b)| a == b || admits(a, b) || admits(b, a))
+    }
+
+    /// The same keys, with another name for one part.
+    pub fn with_renamed(&self, old: &str, new: &str) -> Self {
+        let mut renamed = self.clone();
+        if let Some(at) = self.position(old) {
+            renamed.segments[at].part = Some(new.to_owned());
+        }
+        renamed
+    }
+
     /// The pattern for the rest of the keys, if they all begin with `namespace`.
     pub fn within(&self, namespace: &[u8]) -> Option<Self> {
         let namespace = str::from_utf8(namespace).ok()?;
@@ -97,9 +132,11 @@ impl KeyPattern {
     }
 
     /// Spans with all its keys after `namespace` whose leading parts have `allowed` values. `None` allows a part any value.
+    /// `is_strict` promises that every `%` of a part is escaped.
     pub fn spans(
         &self,
         namespace: &[u8],
+        is_strict: bool,
         allowed: impl Fn(Op) -> Option<Vec<Bytes>>,
     ) -> Vec<KeyRange> {
         /// Most spans, because the values of several parts multiply.
@@ -119,9 +156,11 @@ impl KeyPattern {
                         let with = |text: &[u8]| [&start[..], &key_shape::escaped(text)].concat();
                         match value.iter().position(|byte| *byte == b'%') {
                             // A key can spell it with or without its escape.
-                            Some(at) => spans
-                                .push(keys_of(&[&with(&value[..at])[..], b"%"].concat(), false)),
-                            None => starts.push(with(value)),
+                            Some(at) if !is_strict => {
+                                let escaped = with(&value[..=at]);
+                                spans.push(keys_of(&escaped[..escaped.len() - 2], false));
+                            }
+                            _ => starts.push(with(value)),
                         }
                     }
                 }

@@ -1,6 +1,7 @@
 //! Proposes declarations for all rows with a prefix.
 
-use crate::column::{Column, ColumnType};
+use crate::column::Column;
+use crate::column_type::ColumnType;
 use crate::fields::Fields;
 use crate::pattern::with_doubled_braces;
 use crate::table::{NAME_BYTES_MAX, Table};

@@ -1,67 +1,80 @@
-//! A declaration, and all those of a cluster.
+//! A declaration that was checked, and is prepared for reading rows.
 
-use crate::column::{Column, ColumnType, nested_path};
+use crate::column::{Column, ColumnDefault, nested_path};
+use crate::declaration::{Declaration, FIRST_FORMAT_BYTES_MAX};
 use crate::pattern::KeyPattern;
-use bytes::Bytes;
-use isotherm_plan::batch::{Cell, Extractor, Places, Records, members};
+use crate::predicate::Predicate;
+use isotherm_plan::batch::{Extractor, Field, Records};
 use isotherm_plan::expr::{Op, key_shape};
 use isotherm_plan::value::Value;
-use isotherm_types::ValueKind;
 use isotherm_types::limits::TABLE_BYTES_MAX;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Longest name of a table, as in PostgreSQL.
 pub(crate) const NAME_BYTES_MAX: usize = 63;
 
-/// The declaration of a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Where a row has the value of a column.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Source {
+    /// As [`Op::KeyPart`] finds it.
+    Part {
+        segment: u16,
+        skipped: u16,
+    },
+    WholeValue,
+    /// The slots of the extractor: one for the field, and one for its [nested path](nested_path).
+    Field(usize, Option<usize>),
+}
+
+/// A declared table. Two are equal if their declarations are.
+#[derive(Debug, Clone)]
 pub struct Table {
-    key: KeyPattern,
+    name: String,
+    declaration: Declaration,
     /// The [shape](KeyPattern::shape) of the key pattern.
     shape: Vec<u8>,
-    /// The parts of the key come first.
-    columns: Vec<Column>,
+    primary_key: Vec<usize>,
+    /// One for each column.
+    pub(crate) sources: Vec<Source>,
+    pub(crate) extractor: Extractor,
 }
 
-/// A declaration as its setting stores it.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Stored {
-    key: String,
-    columns: Vec<String>,
-}
-
-/// Why a statement can fail at a row, or finds no fields in it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Misfit<'t> {
-    /// The text of a value that the column cannot take.
-    Value(&'t Column, Vec<u8>),
-    /// The row is neither a valid JSON object nor a hash.
-    NoRecord,
-}
-
-/// A part of one key.
-#[derive(Debug)]
-pub struct Part<'t> {
-    /// Its column.
-    pub column: &'t Column,
-    text: Bytes,
-}
-
-impl Part<'_> {
-    /// Whether the part has the type of its column.
-    pub fn fits(&self) -> bool {
-        self.column.kind.fits(Cell::Plain(&self.text))
+impl PartialEq for Table {
+    fn eq(&self, other: &Self) -> bool {
+        self.declaration == other.declaration
     }
+}
 
-    /// Whether a field has the name of this part and another value, which the table would hide.
-    pub fn contradicts(&self, name: &[u8], cell: Cell<'_>) -> bool {
-        self.column.name.as_bytes() == name
-            && cell.spelling().to_text().is_some_and(|text| text != self.text)
+impl Eq for Table {}
+
+fn check_columns(declaration: &Declaration) -> Result<(), String> {
+    let Declaration { key, columns, checks, retired, .. } = declaration;
+    let (mut names, mut fields) = (BTreeSet::new(), BTreeSet::from_iter(retired.iter().cloned()));
+    for column in columns {
+        let name = &column.name;
+        Column::check_name(name)?;
+        if !names.insert(name.to_lowercase()) {
+            return Err(format!("two columns are called {name}: leave one out, or rename it"));
+        }
+        if key.position(name).is_none() && !fields.insert(column.stored_name().to_owned()) {
+            return Err(format!(
+                "the field {} belongs to a renamed or dropped column: add {name} with ALTER TABLE",
+                column.stored_name()
+            ));
+        }
+        if column.missing.as_ref().is_some_and(Value::is_null)
+            || matches!(&column.default, Some(ColumnDefault::Constant(own)) if own.is_null())
+        {
+            return Err(format!("the default of the column {name} does not fit its type"));
+        }
+    }
+    let read = checks.iter().flat_map(|own| &own.predicate.columns).map(String::as_str);
+    let mut used = key.parts().map(|(name, _)| name).chain(read);
+    match used.find(|name| columns.iter().all(|own| own.name != *name)) {
+        Some(name) => Err(format!("the key or a constraint needs a column {name}")),
+        None => Ok(()),
     }
 }
 
@@ -69,29 +82,52 @@ impl Table {
     /// How the names of the settings that declare tables begin.
     pub const SETTING: &str = "table.";
 
-    /// A part of the key is text, unless it is among the `columns`.
-    pub fn new(key: KeyPattern, mut columns: Vec<Column>) -> Result<Self, String> {
-        let of_part = |(name, _): (&str, Op)| match columns.iter().position(|own| own.name == name)
-        {
-            Some(at) => columns.remove(at),
-            None => Column { name: name.to_owned(), kind: ColumnType::Text },
+    /// Checks a declaration. The table has no name yet.
+    pub fn of(mut declaration: Declaration) -> Result<Self, String> {
+        check_columns(&declaration)?;
+        let Declaration { key, columns, checks, .. } = &mut declaration;
+        columns.iter_mut().for_each(|own| own.not_null |= key.position(&own.name).is_some());
+        checks.sort_by(|a, b| a.name.cmp(&b.name));
+        if declaration.text().len() > TABLE_BYTES_MAX {
+            return Err(too_long(TABLE_BYTES_MAX));
+        }
+        let table = Self::prepared(String::new(), declaration);
+        match BTreeSet::from_iter(&table.primary_key).len() == table.primary_key.len() {
+            true => Ok(table),
+            false => Err("two parts of the key have the same name: rename one".to_owned()),
+        }
+    }
+
+    fn prepared(name: String, declaration: Declaration) -> Self {
+        let (Declaration { key, columns, .. }, mut extractor) =
+            (&declaration, Extractor::default());
+        let source = |column: &Column| match (
+            key.parts().find(|(name, _)| *name == column.name),
+            column.field(),
+        ) {
+            (Some((_, Op::KeyPart { segment, skipped })), _) => Source::Part { segment, skipped },
+            (_, Field::Path(flat, records)) => {
+                let nested = nested_path(column.stored_name().as_bytes());
+                let nested = nested.map(|path| extractor.add(&path, Records::All));
+                Source::Field(extractor.add(&flat, records), nested)
+            }
+            _ => Source::WholeValue,
         };
-        let mut all = Vec::from_iter(key.parts().map(of_part));
-        all.append(&mut columns);
-        let mut names = BTreeSet::new();
-        if let Some(twin) = all.iter().find(|own| !names.insert(own.name.to_lowercase())) {
-            return Err(format!(
-                "two columns are called {}: leave one out, or rename it",
-                twin.name
-            ));
+        let sources = columns.iter().map(source).collect();
+        let position = |(name, _): (&str, Op)| columns.iter().position(|own| own.name == name);
+        let (shape, primary_key) = (key.shape(), key.parts().filter_map(position).collect());
+        Self { name, declaration, shape, primary_key, sources, extractor }
+    }
+
+    /// A table without constraints. A part of the key is text, unless it is among the `columns`.
+    pub fn new(key: KeyPattern, columns: Vec<Column>) -> Result<Self, String> {
+        let declaration = Declaration::new(key, columns);
+        match declaration.first_format() {
+            Some(text) if text.len() > FIRST_FORMAT_BYTES_MAX => {
+                Err(too_long(FIRST_FORMAT_BYTES_MAX))
+            }
+            _ => Self::of(declaration),
         }
-        let table = Self { shape: key.shape(), key, columns: all };
-        if table.to_string().len() > TABLE_BYTES_MAX {
-            return Err(format!(
-                "a declaration has at most {TABLE_BYTES_MAX} bytes: use fewer columns"
-            ));
-        }
-        Ok(table)
     }
 
     /// A table with as many of the first `columns` as a declaration can have. Also returns whether any is left out.
@@ -121,34 +157,72 @@ impl Table {
         })
     }
 
+    /// The same table under a name, which its errors use.
+    #[must_use]
+    pub fn named(self, name: &str) -> Self {
+        Self { name: name.to_owned(), ..self }
+    }
+
+    /// Its name. That is a part of the name of its setting, and not of the value.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// All that is declared about it.
+    pub fn declaration(&self) -> &Declaration {
+        &self.declaration
+    }
+
     /// The pattern that selects the rows of the table.
     pub fn key(&self) -> &KeyPattern {
-        &self.key
+        &self.declaration.key
     }
 
     /// All columns. Each part of the key has the operation that finds it.
     pub fn columns(&self) -> impl Iterator<Item = (&Column, Option<Op>)> {
-        let parts = self.key.parts().map(|(_, part)| Some(part));
-        self.columns.iter().zip(parts.chain(std::iter::repeat(None)))
+        self.declaration.columns.iter().zip(self.sources.iter().map(|source| match *source {
+            Source::Part { segment, skipped } => Some(Op::KeyPart { segment, skipped }),
+            _ => None,
+        }))
     }
 
     /// The columns that are no parts of the key.
-    pub fn fields(&self) -> &[Column] {
-        &self.columns[self.key.parts().count()..]
+    pub fn fields(&self) -> impl Iterator<Item = &Column> {
+        self.columns().filter(|(_, part)| part.is_none()).map(|(column, _)| column)
     }
 
-    /// The columns that a declaration has to name.
+    /// The columns that `isotherm table create` has to name.
     pub fn named_columns(&self) -> impl Iterator<Item = &Column> {
-        let is_named = |(column, part): &(&Column, Option<Op>)| {
-            part.is_none() || column.kind != ColumnType::Text
-        };
-        self.columns().filter(is_named).map(|(column, _)| column)
+        self.declaration.named_columns()
+    }
+
+    /// The position of the column with exactly this name.
+    pub fn position(&self, column: &str) -> Option<usize> {
+        self.declaration.columns.iter().position(|own| own.name == column)
+    }
+
+    /// The positions of the parts of the key, in the order of the pattern.
+    pub fn primary_key(&self) -> &[usize] {
+        &self.primary_key
+    }
+
+    /// The name of its primary key as a constraint.
+    pub fn primary_key_name(&self) -> String {
+        let start = self.name.get(..NAME_BYTES_MAX - "_pkey".len()).unwrap_or(&self.name);
+        self.declaration.primary_key_name.clone().unwrap_or_else(|| format!("{start}_pkey"))
+    }
+
+    /// The result of a condition for a row of this table.
+    pub fn evaluate(&self, predicate: &Predicate, row: &[Value]) -> Value {
+        predicate.evaluate(|at| {
+            self.position(&predicate.columns[at]).map_or(Value::Invalid, |at| row[at].clone())
+        })
     }
 
     /// The table as a client sees it whose keys lack the prefix `namespace`. `None` if it has keys outside of that.
     pub fn within(&self, namespace: &[u8]) -> Option<Self> {
-        let key = self.key.within(namespace)?;
-        Some(Self { shape: key.shape(), key, columns: self.columns.clone() })
+        let key = self.key().within(namespace)?;
+        Some(Self::prepared(self.name.clone(), Declaration { key, ..self.declaration.clone() }))
     }
 
     /// Whether the row with this key belongs to it.
@@ -156,53 +230,16 @@ impl Table {
         key_shape::matches(key, &self.shape)
     }
 
-    /// The parts of a key, if its row belongs to the table.
-    pub fn parts_of(&self, key: &[u8]) -> Option<Vec<Part<'_>>> {
-        let key = [self.has_key(key).then(|| Value::text(key))?];
-        let parts = self.columns().map_while(|(column, part)| Some((column, part?)));
-        parts.map(|(column, op)| Some(Part { column, text: op.apply(&key).to_text()? })).collect()
-    }
-
-    /// Whether it has a column of type `timestamp`, which nodes of cluster version 12 cannot parse.
-    pub fn has_local_times(&self) -> bool {
-        self.columns().any(|(column, _)| column.kind == ColumnType::Timestamp)
-    }
-
-    /// What is wrong with one row of the table.
-    pub fn misfits(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Vec<Misfit<'_>> {
-        let mut cells = BTreeMap::new();
-        let is_record = members(value, kind, |name, cell| {
-            cells.entry(name.to_vec()).or_insert(cell);
-        });
-        let needs_record = self.fields().iter().any(|own| own.name != Column::VALUE);
-        let mut misfits = Vec::from_iter((needs_record && !is_record).then_some(Misfit::NoRecord));
-        for (column, part) in self.columns() {
-            let part = part.and_then(|op| op.apply(&[Value::text(key)]).to_text());
-            let cell = match (&part, column.name.as_str()) {
-                (Some(part), _) => Cell::Plain(part),
-                // SQL reads a hash as a JSON object.
-                (_, Column::VALUE) if kind == ValueKind::Hash => Cell::Json(b"{}"),
-                (_, Column::VALUE) => Cell::Plain(value),
-                (_, name) => match cells.get(name.as_bytes()) {
-                    Some(cell) if !cell.spelling().is_null() => *cell,
-                    _ => nested_cell(name, value, kind),
-                },
-            };
-            if !column.kind.fits(cell) {
-                misfits.push(Misfit::Value(column, cell.bytes().unwrap_or_default().to_vec()));
-            }
-        }
-        misfits
+    /// Whether nodes of cluster version 12 cannot parse its declaration.
+    pub fn needs_version_13(&self) -> bool {
+        !self.declaration.is_of_version_12()
     }
 }
 
-/// What a row has at the [path](nested_path) that the `name` of a column spells.
-fn nested_cell<'v>(name: &str, value: &'v [u8], kind: ValueKind) -> Cell<'v> {
-    let Some(path) = nested_path(name.as_bytes()) else { return Cell::Missing };
-    let (mut extractor, mut places) = (Extractor::default(), Places::default());
-    let slot = extractor.add(&path, Records::All);
-    extractor.find(value, kind, &mut places);
-    extractor.cell(slot, value, kind, &places)
+fn too_long(bytes_max: usize) -> String {
+    format!(
+        "a declaration has at most {bytes_max} bytes: use fewer columns, or shorter constraints"
+    )
 }
 
 impl FromStr for Table {
@@ -210,55 +247,12 @@ impl FromStr for Table {
 
     /// Reads the value of its setting.
     fn from_str(text: &str) -> Result<Self, String> {
-        let Stored { key, columns } = serde_json::from_str(text)
-            .map_err(|_| "this is no declaration: use `isotherm table create`")?;
-        let columns = columns.iter().map(|column| column.parse()).collect::<Result<_, _>>()?;
-        Self::new(key.parse()?, columns)
+        Self::of(text.parse()?)
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let columns = self.named_columns().map(Column::to_string).collect();
-        let text = serde_json::to_string(&Stored { key: self.key.to_string(), columns });
-        f.write_str(&text.map_err(|_| fmt::Error)?)
-    }
-}
-
-/// The declared tables of a cluster.
-#[derive(Debug, Clone, Default)]
-pub struct Tables {
-    by_name: BTreeMap<String, Table>,
-    digest: u64,
-}
-
-impl Tables {
-    /// The tables that are declared among the names and values of `settings`.
-    pub fn of_settings<'a>(settings: impl IntoIterator<Item = (&'a String, &'a String)>) -> Self {
-        let mut tables = Self::default();
-        for (setting, text) in settings {
-            if let Some(name) = setting.strip_prefix(Table::SETTING)
-                && let Ok(table) = text.parse()
-            {
-                tables.digest ^= xxh3_64(format!("{name} {text}").as_bytes());
-                tables.by_name.insert(name.to_owned(), table);
-            }
-        }
-        tables
-    }
-
-    /// A digest that is equal in two processes if they know the same declarations.
-    pub fn digest(&self) -> u64 {
-        self.digest
-    }
-
-    /// The table with exactly this name.
-    pub fn get(&self, name: &str) -> Option<&Table> {
-        self.by_name.get(name)
-    }
-
-    /// The tables that exist [within](Table::within) `namespace`, by their names.
-    pub fn within(&self, namespace: &[u8]) -> impl Iterator<Item = (&String, Table)> {
-        self.by_name.iter().filter_map(move |(name, table)| Some((name, table.within(namespace)?)))
+        f.write_str(&self.declaration.text())
     }
 }

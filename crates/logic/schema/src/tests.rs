@@ -20,7 +20,7 @@ fn mistakes_in_a_declaration_say_what_to_write() {
         ("u/{a}/{A}", &[], "two columns are called A"),
         ("u/{_value}", &[], "another name"),
         ("u/\n{a}", &[], "control character"),
-        ("u/{a}", &["n:int"], "one of the types text, bigint"),
+        ("u/{a}", &["n:money"], "one of the types text, varchar"),
         ("u/{a}", &["n"], "NAME:TYPE"),
         ("u/{a}", &["_key:text"], "has _key already"),
         ("u/{a}", &["a:date", "a:text"], "two columns"),
@@ -176,7 +176,7 @@ proptest! {
         };
         prop_assert!(table.has_key(key.as_bytes()));
         let whole = format!("ns/{key}");
-        let spans = table.key().spans(b"ns/", allowed);
+        let spans = table.key().spans(b"ns/", false, allowed);
         prop_assert!(spans.iter().any(|span| span.contains(whole.as_bytes())));
     }
 }

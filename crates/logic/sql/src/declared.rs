@@ -5,7 +5,7 @@ use crate::error::{SqlError, excerpt};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds::{self, scalar_of};
 use isotherm_pgtypes::{Column, Scalar, SqlState};
-use isotherm_plan::batch::Field;
+use isotherm_plan::batch::{Cell, Field};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
 use isotherm_schema::{ColumnType, Table, nested_path};
@@ -13,7 +13,7 @@ use isotherm_types::{Key, KeyRange};
 
 /// The columns of a declared table in PostgreSQL's catalog.
 pub fn declared_columns(table: &Table) -> Vec<Column> {
-    let all = table.columns().map(|(own, _)| (own.name.clone(), scalar_of(own.kind).into()));
+    let all = table.columns().map(|(own, _)| (own.name.clone(), own.kind.pg_type()));
     all.map(|(name, kind)| Column { name, kind }).collect()
 }
 
@@ -39,23 +39,38 @@ pub(crate) fn missing_declaration(name: &str, prefix: &[u8]) -> SqlError {
 
 /// The result of `DESCRIBE` for a declared table. It reads no stored rows.
 pub(crate) fn description(table: &Table) -> Vec<Vec<Value>> {
-    let texts = table.columns().map(|(own, _)| [&own.name, own.kind.name()].map(Value::text));
+    let texts = table.columns().map(|(own, _)| [&own.name, &own.kind.to_string()].map(Value::text));
     texts.map(|[name, kind]| vec![name, kind, Value::Null, Value::Null]).collect()
+}
+
+/// Whether a node is a `part` of the key after its `conversion`.
+fn reads_part(graph: &Graph, id: NodeId, part: Op, conversion: Option<Op>) -> bool {
+    match (graph.node(id), conversion) {
+        (Node::Clocked(inner, _), _) => reads_part(graph, *inner, part, conversion),
+        (Node::Call(op, _), None) => *op == part,
+        (Node::Call(op, all), Some(wanted)) => {
+            *op == wanted && all.len() == 1 && reads_part(graph, all[0], part, None)
+        }
+        _ => false,
+    }
 }
 
 /// The values to which a condition restricts a `part` of the key, as in `part = 'a' OR part = 'b'`. `None` for any other
 /// condition.
-fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
+fn demanded(graph: &Graph, condition: NodeId, part: Op, kind: ColumnType) -> Option<Vec<Key>> {
     let alternatives =
         graph.find(&[condition], |id| !matches!(graph.node(id), Node::Call(Op::Or, _)));
-    let text_of = |id: NodeId| match graph.node(id) {
-        Node::Call(Op::Compare(Comparison::Equal), sides)
-            if matches!(graph.node(sides[0]), Node::Call(op, _) if *op == part)
-                && let Some(Value::Text(text)) = graph.constant(sides[1]) =>
-        {
-            Some(text.clone())
-        }
-        _ => None,
+    let text_of = |id: NodeId| {
+        let Node::Call(op, sides) = graph.node(id) else { return None };
+        let is_equality = match kind.conversion() {
+            None => *op == Op::Compare(Comparison::Equal),
+            Some(_) => op.comparison() == Some(Comparison::Equal),
+        };
+        (is_equality && reads_part(graph, sides[0], part, kind.conversion())).then_some(())?;
+        kind.spell(&match graph.constant(sides[1])? {
+            Value::Text(text) if kind.conversion().is_some() => kind.read(Cell::Plain(text)),
+            value => kind.equivalent(value)?,
+        })
     };
     alternatives.into_iter().map(text_of).collect()
 }
@@ -67,8 +82,15 @@ pub(crate) fn spans(
     conditions: &[Condition],
     namespace: &[u8],
 ) -> Vec<KeyRange> {
-    table.key().spans(namespace, |part| {
-        conditions.iter().filter_map(|own| demanded(graph, own.id, part)).min_by_key(Vec::len)
+    let is_strict = table.declaration().is_strict;
+    table.key().spans(namespace, is_strict, |part| {
+        let kind = table.columns().find(|(_, own)| *own == Some(part))?.0.kind;
+        // Unless the table is strict, a key can spell 7 as 007. Its text can still be compared.
+        let kinds = [ColumnType::Text, kind].into_iter().take(1 + usize::from(is_strict));
+        let all = kinds.flat_map(|kind| {
+            conditions.iter().filter_map(move |own| demanded(graph, own.id, part, kind))
+        });
+        all.min_by_key(Vec::len)
     })
 }
 

@@ -229,8 +229,10 @@ impl<'g> Emitter<'g> {
                 Some(Scalar::Timestamp | Scalar::TimestampTz) => {
                     !op.comparison().is_some_and(Comparison::is_equality)
                 }
-                Some(Scalar::Int8 | Scalar::Json) => op == Op::IsNull,
-                Some(Scalar::Text) if is_declared => false,
+                Some(Scalar::Int8 | Scalar::Json | Scalar::Jsonb) => op == Op::IsNull,
+                Some(Scalar::Int2 | Scalar::Int4) if is_declared => op == Op::IsNull,
+                Some(Scalar::Text | Scalar::Varchar | Scalar::Uuid) if is_declared => false,
+                Some(Scalar::Float8) if is_declared => op.comparison().is_none(),
                 // Other operations would take a timestamp for a date, or any number for a boolean.
                 Some(Scalar::Date | Scalar::Bool) => op == Op::IsNull,
                 // A comparison takes true for 1.

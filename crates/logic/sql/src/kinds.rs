@@ -238,14 +238,5 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
 
 /// The type of a declared column.
 pub(crate) fn scalar_of(kind: ColumnType) -> Scalar {
-    match kind {
-        ColumnType::Text => Scalar::Text,
-        ColumnType::Bigint => Scalar::Int8,
-        ColumnType::Numeric => Scalar::Numeric,
-        ColumnType::Boolean => Scalar::Bool,
-        ColumnType::Date => Scalar::Date,
-        ColumnType::Timestamp => Scalar::Timestamp,
-        ColumnType::Timestamptz => Scalar::TimestampTz,
-        ColumnType::Json => Scalar::Json,
-    }
+    kind.pg_type().scalar
 }

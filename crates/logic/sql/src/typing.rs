@@ -3,7 +3,7 @@
 
 use crate::clock::TimeKind;
 use crate::graph::{Graph, Node, NodeId, Origin, is_result};
-use crate::kinds::{self, scalar_of};
+use crate::kinds;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::window::WindowFunction;
@@ -80,7 +80,7 @@ impl Graph {
         let [first, last] = [all.first(), all.last()].map(|id| self.type_of(*id?));
         Some(match node {
             Node::Constant(value) => kinds::of_value(value)?,
-            _ if let Some(kind) = self.declared_type(node) => scalar_of(kind).into(),
+            _ if let Some(kind) = self.declared_type(node) => kind.planned_type(),
             Node::Field(..) | Node::Key(_) | Node::Spelling(_) => Scalar::Text.into(),
             Node::Call(Op::Coalesce | Op::Extreme(_), _) | Node::Branch(..) => {
                 self.column_type(all)

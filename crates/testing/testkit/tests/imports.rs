@@ -28,7 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Only `gateway` and `pgcatalog` import it, so that programs link no parser.
     ("isotherm-sql", &["pgtypes", "plan", "schema", "types"]),
     // Has no parser of SQL, so that the meta service and the commands can check a declaration.
-    ("isotherm-schema", &["plan", "types"]),
+    ("isotherm-schema", &["codec", "pgtypes", "plan", "types", "values"]),
     // Knows the formats of PostgreSQL's values, and no connection.
     ("isotherm-pgtypes", &["plan"]),
     // Gets names and types from its caller, and can never read the rows of users.

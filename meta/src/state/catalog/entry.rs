@@ -121,10 +121,10 @@ impl Entry {
         matches!(self, Self::Index { value, .. } if isotherm_index::is_value_for_keys(value))
     }
 
-    /// Whether it declares a column of type `timestamp`, which older nodes cannot parse.
-    pub fn has_local_times(&self) -> bool {
+    /// Whether it declares a table that older nodes cannot parse.
+    pub fn needs_version_13(&self) -> bool {
         let Self::Table { declaration } = self else { return false };
-        declaration.parse::<Table>().is_ok_and(|table| table.has_local_times())
+        declaration.parse::<Table>().is_ok_and(|table| table.needs_version_13())
     }
 
     /// This entry as the value of the setting `name`.

@@ -8,8 +8,14 @@ use isotherm_types::{Key, KeyRange};
 
 pub use crate::batch::key_shapes::{BYTES_MAX, PART, matches};
 
+/// How a key spells empty text, because a part has at least one byte.
+const EMPTY: &[u8] = b"%empty";
+
 /// How a key spells a part.
 pub fn escaped(part: &[u8]) -> Vec<u8> {
+    if part.is_empty() {
+        return EMPTY.to_vec();
+    }
     let each = part.iter().flat_map(|byte| match byte {
         b'%' => b"%25",
         b'/' => b"%2F",
@@ -44,7 +50,10 @@ pub fn next_candidate(key: &[u8], namespace: usize, shape: &[u8]) -> Option<Key>
 }
 
 /// The reverse of [`escaped`]. Any other `%` stands for itself.
-pub(super) fn unescaped(mut spelled: &[u8]) -> Value {
+pub fn unescaped(mut spelled: &[u8]) -> Value {
+    if spelled == EMPTY {
+        return Value::text("");
+    }
     let mut part = Vec::with_capacity(spelled.len());
     loop {
         let byte;
@@ -58,7 +67,8 @@ pub(super) fn unescaped(mut spelled: &[u8]) -> Value {
     }
 }
 
-pub(super) fn spelled_part(key: &[u8], segment: u16, skipped: u16) -> Option<&[u8]> {
+/// A part as the key spells it.
+pub fn spelled_part(key: &[u8], segment: u16, skipped: u16) -> Option<&[u8]> {
     segments(key).nth(segment.into())?.get(skipped.into()..)
 }
 

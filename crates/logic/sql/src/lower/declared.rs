@@ -5,7 +5,6 @@ use crate::clock::TimeKind;
 use crate::condition::Condition;
 use crate::error::excerpt;
 use crate::graph::{Node, NodeId, SourceId};
-use crate::kinds::scalar_of;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
 use isotherm_schema::{ColumnType, Table};
@@ -21,7 +20,7 @@ impl Lowering {
             if column.kind == ColumnType::Timestamptz {
                 id = graph.with_clock(id, TimeKind::Instant);
             }
-            columns.push((column.name.clone(), graph.with_type(id, scalar_of(column.kind))));
+            columns.push((column.name.clone(), graph.with_type(id, column.kind.planned_type())));
         }
         columns
     }
@@ -34,7 +33,7 @@ impl Lowering {
         table: &Table,
         relation: &mut Relation,
     ) -> Vec<Condition> {
-        let types = table.fields().iter().map(|own| (own.field(), own.kind)).collect();
+        let types = table.fields().map(|own| (own.field(), own.kind)).collect();
         self.graph.declared.insert(source, types);
         (relation.table, relation.is_declared) = (Some(source), true);
         relation.columns = self.key_parts(source, table);
@@ -43,6 +42,7 @@ impl Lowering {
             let id = self.graph.add(Node::Field(source, column.field()));
             relation.columns.push((column.name.clone(), id));
         }
+        relation.columns.sort_by_key(|(name, _)| table.position(name));
         let graph = &mut self.graph;
         let sides = [graph.add(Node::Key(source)), graph.literal(Value::text(table.key().shape()))];
         let id = graph.call(Op::KeyMatches, &sides);

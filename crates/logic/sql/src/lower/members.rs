@@ -23,7 +23,8 @@ impl Lowering {
         let mut keys = vec![(operator, key)];
         loop {
             json = match json {
-                Expr::Nested(inner) | Expr::Cast { expr: inner, data_type: DataType::JSON, .. } => {
+                Expr::Nested(inner)
+                | Expr::Cast { expr: inner, data_type: DataType::JSON | DataType::JSONB, .. } => {
                     inner
                 }
                 Expr::BinaryOp { left, op: op @ (B::Arrow | B::HashArrow), right } => {
@@ -38,9 +39,10 @@ impl Lowering {
         let (table, mut path) = match (self.graph.node(root).clone(), declared) {
             (Node::Field(table, Field::Value), _) => (table, Vec::new()),
             // A path does not lead into a text that spells JSON.
-            (Node::Field(table, Field::Path(path, _)), None | Some(ColumnType::Json)) => {
-                (table, path)
-            }
+            (
+                Node::Field(table, Field::Path(path, _)),
+                None | Some(ColumnType::Json | ColumnType::Jsonb),
+            ) => (table, path),
             _ => {
                 return unsupported(format_args!(
                     "{operator} on {json}, unlike on _value or a stored column of type json,"
@@ -59,7 +61,11 @@ impl Lowering {
             true => self.graph.with_type(id, Scalar::Text),
             false => self.spelled(id).map(|text| self.graph.call(Op::CastText, &[text]))?,
         };
-        Ok(if declared == Some(ColumnType::Json) { self.checked_member(root, text) } else { text })
+        Ok(if declared.is_some_and(ColumnType::is_json) {
+            self.checked_member(root, text)
+        } else {
+            text
+        })
     }
 
     /// The `member` that a path such as `tags.region` finds within a `column`.
@@ -71,7 +77,7 @@ impl Lowering {
     ) -> Result<NodeId> {
         let member = self.graph.add(member);
         match self.graph.declared_type(self.graph.node(column)) {
-            Some(ColumnType::Json) => Ok(self.checked_member(column, member)),
+            Some(ColumnType::Json | ColumnType::Jsonb) => Ok(self.checked_member(column, member)),
             Some(kind) => refuse_as(
                 SqlState::DATATYPE_MISMATCH,
                 format!(

@@ -38,7 +38,13 @@ impl Lowering {
         for at in 0..2 {
             let target = match self.graph.scalar(sides[1 - at]) {
                 Some(Scalar::Date) if op == Op::Add => Scalar::Int4,
-                Some(other @ (Scalar::Bool | Scalar::Json | Scalar::Uuid | Scalar::Bytea)) => {
+                Some(
+                    other @ (Scalar::Bool
+                    | Scalar::Json
+                    | Scalar::Jsonb
+                    | Scalar::Uuid
+                    | Scalar::Bytea),
+                ) => {
                     return refuse_as(
                         SqlState::UNDEFINED_FUNCTION,
                         format!("the type {} has no arithmetic: cast it", Type::from(other)),

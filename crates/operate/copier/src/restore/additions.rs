@@ -112,11 +112,11 @@ pub async fn choose(
         refuse(lacking, RestoreError::MovedTables)?;
     }
     let declared = saved.iter().filter(|(name, _)| is_table(name));
-    let has_local_times =
-        |text: &str| text.parse::<Table>().is_ok_and(|table| table.has_local_times());
-    let is_too_old = declared.clone().any(|(_, text)| has_local_times(text))
+    let needs_version_13 =
+        |text: &str| text.parse::<Table>().is_ok_and(|table| table.needs_version_13());
+    let is_too_old = declared.clone().any(|(_, text)| needs_version_13(text))
         && client.admin().upgrade_status().await?.cluster_version < ClusterVersion::LOCAL_TIMES;
-    let is_storable = |table: Table| !(is_too_old && table.has_local_times());
+    let is_storable = |table: Table| !(is_too_old && table.needs_version_13());
     let too_new = declared.clone().filter(|(_, text)| !text.parse().is_ok_and(is_storable));
     refuse(too_new.map(|(name, _)| name), RestoreError::NewerTables)?;
     let (known, new): (Vec<_>, Vec<_>) =
