@@ -85,7 +85,7 @@ impl<'r> StoredRow<'r> {
     fn with_cell<T>(&self, at: usize, read: impl FnOnce(Cell<'_>) -> T) -> T {
         match self.cell(at) {
             Cell::Plain(part) if self.is_part(at) && part.contains(&b'%') => {
-                read(Cell::Plain(&key_shape::unescaped(part).to_text().unwrap_or_default()))
+                read(key_shape::unescaped(part).to_text().as_deref().map_or(Cell::Missing, Cell::Plain))
             }
             cell => read(cell),
         }

@@ -15,19 +15,40 @@ pub(crate) const FIRST_FORMAT_BYTES_MAX: usize = 4096;
 const SECOND_VERSION: u32 = 2;
 const NO_DECLARATION: &str = "this is no declaration: use `isotherm table create`";
 
-/// The change that a table is going through.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The change that a table is going through, with the [digest](statement_digest) of the statement that completes it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TableState {
     /// No change is under way.
     #[default]
     Ready,
     /// New writes obey the declaration, and the older rows are being checked.
-    Validating,
-    /// Its rows are being deleted.
-    Truncating,
+    Validating {
+        /// The digest.
+        statement: u64,
+        /// The declaration that returns if a row does not fit, without its counters. `None` for a new table.
+        before: Option<String>,
+    },
     /// Its rows are being deleted, and then it goes.
-    Dropping,
+    Dropping {
+        /// The digest.
+        statement: u64,
+    },
+}
+
+impl TableState {
+    /// The digest of the statement that is not finished.
+    pub fn statement(&self) -> Option<u64> {
+        match self {
+            Self::Ready => None,
+            Self::Validating { statement, .. } | Self::Dropping { statement } => Some(*statement),
+        }
+    }
+}
+
+/// The number by which a repeated statement finds what it has begun.
+pub fn statement_digest(text: &str) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(text.trim().trim_end_matches(';').trim_end().as_bytes())
 }
 
 /// The declaration of a table as plain data. [`Table::of`](crate::Table::of) checks it.
@@ -194,7 +215,7 @@ impl Declaration {
             primary_key: self.primary_key_name.clone(),
             retired: self.retired.clone(),
             counters: self.counters.clone(),
-            state: self.state,
+            state: self.state.clone(),
         };
         serde_json::to_string(&stored).expect("all its maps have names as keys")
     }

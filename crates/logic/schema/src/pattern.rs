@@ -11,6 +11,9 @@ use std::str::FromStr;
 const BYTES_MAX: usize = key_shape::BYTES_MAX;
 const FORM: &str = "write the key as in 'usage/{customer}/{id}': each name in braces is followed by a slash or the end, and {{ and }} stand for braces";
 
+/// What precedes the name of a counter in the keys of its groups.
+pub(crate) const GROUPS_MARK: &str = "~//";
+
 /// A text such as `usage/{customer}/event/{id}`. A part in braces has at least one byte, and reaches to the next slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPattern {
@@ -101,6 +104,18 @@ impl KeyPattern {
             }
         }
         key
+    }
+
+    /// The pattern that has the first `shared` parts of this one, then [`GROUPS_MARK`] and `name`, and then the `others`.
+    pub(crate) fn of_groups(&self, shared: usize, name: &str, others: &[&str]) -> Self {
+        let mut with_part = (0..self.segments.len()).filter(|at| self.segments[*at].part.is_some());
+        let last = with_part.nth(shared.saturating_sub(1)).unwrap_or(0);
+        let mut segments = self.segments[..=last].to_vec();
+        let start = if shared == 0 { segments.pop().unwrap_or_default().literal } else { String::new() };
+        let literals = format!("{start}{GROUPS_MARK}{name}");
+        segments.extend(literals.split('/').map(|own| KeySegment { literal: own.to_owned(), part: None }));
+        segments.extend(others.iter().map(|own| KeySegment { literal: String::new(), part: Some((*own).to_owned()) }));
+        Self { segments }
     }
 
     /// Whether some key fits both patterns.

@@ -98,7 +98,7 @@ impl Table {
         }
     }
 
-    fn prepared(name: String, declaration: Declaration) -> Self {
+    pub(crate) fn prepared(name: String, declaration: Declaration) -> Self {
         let (Declaration { key, columns, .. }, mut extractor) =
             (&declaration, Extractor::default());
         let source = |column: &Column| match (

@@ -1,5 +1,6 @@
 //! All declared tables of a cluster.
 
+use crate::counted::Counters;
 use crate::pattern::KeyPattern;
 use crate::table::Table;
 use crate::violation::Violation;
@@ -14,6 +15,7 @@ pub struct Tables {
     by_name: BTreeMap<String, Arc<Table>>,
     /// Each table with the prefix of its keys, by the first byte of that.
     by_first_byte: BTreeMap<u8, Vec<Prefixed>>,
+    pub(crate) counters: Counters,
     digest: u64,
 }
 
@@ -33,6 +35,7 @@ impl Tables {
                 tables.by_first_byte.entry(prefix[0]).or_default().push((prefix, table));
             }
         }
+        tables.counters = Counters::of(&tables);
         tables
     }
 
@@ -56,9 +59,11 @@ impl Tables {
         self.by_name.values().map(|table| &**table)
     }
 
-    /// The tables that exist [within](Table::within) `namespace`, by their names.
+    /// The tables and then the counters that exist [within](Table::within) `namespace`, by their names.
     pub fn within(&self, namespace: &[u8]) -> impl Iterator<Item = (&String, Table)> {
-        self.by_name.iter().filter_map(move |(name, table)| Some((name, table.within(namespace)?)))
+        let tables = self.by_name.iter().map(|(name, table)| (name, &**table));
+        let all = tables.chain(self.counters.by_name.iter().map(|(name, (_, table))| (name, table)));
+        all.filter_map(move |(name, table)| Some((name, table.within(namespace)?)))
     }
 
     /// The tables that a key belongs to. Only tables of `isotherm table create` can share keys.

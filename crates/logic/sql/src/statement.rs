@@ -17,7 +17,7 @@ use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::value::Value;
-use isotherm_types::KeyRange;
+use isotherm_types::{KeyRange, Timestamp};
 use isotherm_types::limits::{SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX};
 use sqlparser::ast::Query;
 
@@ -65,7 +65,13 @@ impl Statement {
             Parsed::Query(_, query) => {
                 let mut syntax = Syntax::new(is_postgres, context.namespace.clone());
                 syntax.query(query)?;
-                spans(&syntax, &context)?
+                let tables = spans(&syntax, &context)?;
+                // A statement that is only described has no timestamp.
+                let at = if context.at == Timestamp::ZERO { Timestamp::MAX } else { context.at };
+                for (name, _) in tables.iter().filter_map(|keys| keys.declared.as_ref()) {
+                    context.tables.check_readable(name, at)?;
+                }
+                tables
             }
             Parsed::Describe(table) => {
                 let keys = Keys::of(table, &context.namespace, &context.tables)?;
