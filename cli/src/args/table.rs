@@ -25,13 +25,16 @@ pub enum TableCommand {
         #[arg(long, value_name = "NAME:TYPE")]
         column: Vec<Column>,
     },
-    /// Read all rows of a table, and list those that do not fit its columns
+    /// Read all rows of a table, and list those that do not fit its columns, and the wrong groups of its counters
     Check {
-        /// Name of the table
+        /// Name of the table, or of one counter
         name: String,
         /// List at most this many values, from 1 to 100000. All are counted
         #[arg(long, default_value_t = 100, value_parser = number(1..=100_000_usize))]
         limit: usize,
+        /// Correct the groups of the counters, and build a counter that is not built. It changes no row
+        #[arg(long)]
+        repair: bool,
     },
     /// List the declared tables
     List,

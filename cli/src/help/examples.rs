@@ -160,7 +160,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("table suggest", &["table suggest usage/"]),
-    ("table check", &["table check events"]),
+    ("table check", &["table check events", "table check used --repair"]),
     ("table list", &["table list"]),
     ("table show", &["table show events"]),
     ("table alter", &["table alter events --column units:numeric --drop-column sent"]),

@@ -173,6 +173,12 @@ impl Action {
         self.op.key()
     }
 
+    /// Its operation, for tests that execute it without a cluster. Not a stable API.
+    #[doc(hidden)]
+    pub fn op(&self) -> &Op {
+        &self.op
+    }
+
     /// Whether it is a get or a check.
     pub fn is_read_only(&self) -> bool {
         self.op.is_read_only()

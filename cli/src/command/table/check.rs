@@ -1,11 +1,12 @@
 //! `table check`: lists the rows that do not fit.
 
+use super::counters::{self, CounterReport};
 use crate::args::Global;
 use crate::command::limit_step;
 use crate::failure::{Failure, UNHEALTHY};
 use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ScanOptions};
-use isotherm_schema::{Misfit, Table};
+use isotherm_schema::{Misfit, Table, Tables};
 use isotherm_types::{Key, KeyRange};
 use serde_json::{Map, Value, json};
 use std::time::Instant;
@@ -35,6 +36,7 @@ pub async fn run(
     client: &Client,
     table: &Table,
     limit: usize,
+    (tables, counters): (&Tables, &[CounterReport]),
 ) -> Result<(), Failure> {
     let (span, started) = (KeyRange::prefix(&table.key().prefix()), Instant::now());
     let mut scan = client.scan(ScanOptions { span, ..ScanOptions::default() });
@@ -44,7 +46,7 @@ pub async fn run(
         let Some(page) = scan.next_entries().await? else { break };
         for (key, row) in page.entries {
             if !table.has_key(&key) {
-                report.other_keys += 1;
+                report.other_keys += usize::from(!tables.is_counter_key(&key));
                 continue;
             }
             let misfits = table.misfits(&key, &row.value, row.kind);
@@ -68,11 +70,24 @@ pub async fn run(
             }
         }
     }
-    print(global, &report)?;
-    if report.bad_rows == 0 { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
+    print(global, &report, counters)?;
+    verdict(report.bad_rows == 0 && counters::are_right(counters))
 }
 
-fn print(global: &Global, report: &TableReport<'_>) -> Result<(), Failure> {
+/// The result of a check of only these counters.
+pub fn report_counters(global: &Global, counters: &[CounterReport]) -> Result<(), Failure> {
+    match global.format() {
+        OutputFormat::Json => output::json(&json!({"counters": counters::as_json(counters)}))?,
+        OutputFormat::Table => counters::print(counters)?,
+    }
+    verdict(counters::are_right(counters))
+}
+
+fn verdict(is_right: bool) -> Result<(), Failure> {
+    if is_right { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
+}
+
+fn print(global: &Global, report: &TableReport<'_>, counters: &[CounterReport]) -> Result<(), Failure> {
     let (encoding, TableReport { rows, bad_rows, other_keys, listed }) =
         (global.encoding(), report);
     if global.format() == OutputFormat::Json {
@@ -86,7 +101,7 @@ fn print(global: &Global, report: &TableReport<'_>) -> Result<(), Failure> {
         };
         let misfits = Value::from_iter(listed.iter().map(misfit));
         return output::json(
-            &json!({"rows": rows, "bad_rows": bad_rows, "other_keys": other_keys, "misfits": misfits}),
+            &json!({"rows": rows, "bad_rows": bad_rows, "other_keys": other_keys, "misfits": misfits, "counters": counters::as_json(counters)}),
         );
     }
     if !listed.is_empty() {
@@ -100,6 +115,7 @@ fn print(global: &Global, report: &TableReport<'_>) -> Result<(), Failure> {
         };
         output::table(&["KEY", "COLUMN", "EXPECTED", "VALUE"], listed.iter().map(row).collect())?;
     }
+    counters::print(counters)?;
     output::line(&format!(
         "rows: {rows}; rows that do not fit: {bad_rows}; keys of other shapes with the same prefix: {other_keys}"
     ))

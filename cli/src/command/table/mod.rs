@@ -2,6 +2,7 @@
 
 mod change;
 mod check;
+mod counters;
 mod index;
 mod suggest;
 
@@ -29,8 +30,13 @@ pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> 
         TableCommand::Suggest { prefix, column } => {
             suggest::run(global, client, &prefix, column).await
         }
-        TableCommand::Check { name, limit } => {
-            check::run(global, client, &find(client, &name).await?.0, limit).await
+        TableCommand::Check { name, limit, repair } => {
+            let tables = declared(client).await?;
+            let counters = counters::check(client, &tables, &name, (repair, limit)).await?;
+            match tables.counter(&name) {
+                Some(_) => check::report_counters(global, &counters),
+                None => check::run(global, client, &find(client, &name).await?.0, limit, (&tables, &counters)).await,
+            }
         }
         TableCommand::List => list(global, &declared(client).await?),
         TableCommand::Show { name } => show(global, &name, &find(client, &name).await?.0),

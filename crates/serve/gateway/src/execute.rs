@@ -28,6 +28,7 @@ use isotherm_client::{
 };
 use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
 use isotherm_pacer::{Account, Class, Pacer};
+use isotherm_table_writer::TableWriter;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
@@ -72,6 +73,7 @@ pub struct TtlSet {
 #[derive(Clone)]
 pub struct Gateway {
     pub(crate) client: Client,
+    pub(crate) writer: TableWriter,
     pub(crate) pools: Arc<Pools>,
     pub(crate) declarations: Declarations,
     pub(crate) spill: Option<Arc<SpillSpace>>,
@@ -89,6 +91,7 @@ impl Gateway {
         let (pools, watches) =
             (Arc::new(Pools::new(memory)), Arc::new(Semaphore::new(STREAMS_MAX)));
         Self {
+            writer: TableWriter::new(client.clone()),
             client,
             pools,
             declarations: Declarations::default(),
@@ -114,7 +117,7 @@ impl Gateway {
 
     /// A gateway with the same memory over another client.
     pub fn with_client(&self, client: Client) -> Self {
-        Self { client, ..self.clone() }
+        Self { writer: self.writer.with_client(client.clone()), client, ..self.clone() }
     }
 
     /// The same gateway, whose aggregates belong to `sender`.

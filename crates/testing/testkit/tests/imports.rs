@@ -110,6 +110,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
     ("isotherm-copier", &["flow", "backup", "client", "net", "pacer", "schema", "task", "types"]),
+    // Lowers writes by table for the gateway and for commands, so it has no parser of SQL.
+    ("isotherm-table-writer", &["client", "pgtypes", "plan", "schema", "types", "values"]),
     // Asks the processes directly, and works without routes.
     ("isotherm-recovery", &["proto", "transport", "types"]),
     // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.
@@ -130,6 +132,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "proto",
             "schema",
             "sql",
+            "table-writer",
             "pacer",
             "task",
             "transport",
@@ -238,6 +241,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "recovery",
             "schema",
             "storage",
+            "table-writer",
             "formats",
             "telemetry",
             "transport",
