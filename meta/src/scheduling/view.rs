@@ -2,11 +2,12 @@
 
 use crate::operations::now_ms;
 use crate::registry::{HEARTBEAT, NodeState, RangeHealth, Registry, View};
-use crate::state::NodeIntent;
+use crate::state::{Kind, MetaState, NodeIntent};
 use isotherm_scheduler::{
     ClusterView, ColumnMemory, DesiredState, Liveness, NodeView, PendingMerge, PendingMove,
-    RangeView,
+    RangeView, SharedPrefix,
 };
+use isotherm_schema::Tables;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -29,11 +30,13 @@ pub(crate) struct Views {
     known: HashMap<RangeId, Arc<RangeDescriptor>>,
     /// Since when the leader of a range has not heard of the replica that is being built on a node.
     stalled: HashMap<(RangeId, NodeId), u64>,
+    /// The digest of the declared tables, and the prefixes that their rows share with counters.
+    shared_prefixes: Option<(u128, Arc<[SharedPrefix]>)>,
 }
 
 impl Views {
     pub(crate) fn new(now: Instant, zone: Option<String>) -> Self {
-        Self { began: now, zone, known: HashMap::new(), stalled: HashMap::new() }
+        Self { began: now, zone, known: HashMap::new(), stalled: HashMap::new(), shared_prefixes: None }
     }
 
     /// `at` on the clock of the views, in milliseconds.
@@ -87,7 +90,19 @@ impl Views {
             replicas_wanted: wanted,
             replicas_max: state.replicas_max(),
             meta_zone: self.zone.clone(),
+            shared_prefixes: self.shared_prefixes(state),
         })
+    }
+
+    fn shared_prefixes(&mut self, state: &MetaState) -> Arc<[SharedPrefix]> {
+        let digest = state.catalog().tables_digest();
+        self.shared_prefixes.take_if(|(known, _)| *known != digest);
+        let (_, all) = self.shared_prefixes.get_or_insert_with(|| {
+            let declared: BTreeMap<String, String> = state.catalog().texts(Kind::Table).collect();
+            let all = Tables::of_settings(&declared).shared_prefixes().into_iter();
+            (digest, all.map(|(start, slashes)| SharedPrefix { start: start.into(), slashes }).collect())
+        });
+        all.clone()
     }
 
     fn note_stalls(&mut self, known: &View<'_>) {

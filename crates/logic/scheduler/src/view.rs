@@ -165,4 +165,15 @@ pub struct ClusterView {
     pub replicas_max: Option<usize>,
     /// The zone of the meta leader, if it has one.
     pub meta_zone: Option<String>,
+    /// The prefixes that rows share with their counters, the shorter ones of a table first.
+    pub shared_prefixes: Arc<[SharedPrefix]>,
+}
+
+/// Keys that begin with `start` and agree up to a slash are written together, such as the events of a customer and their counter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedPrefix {
+    /// The prefix of the table.
+    pub start: Key,
+    /// The number of slashes in the prefix that they share.
+    pub slashes: usize,
 }

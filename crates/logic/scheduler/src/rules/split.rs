@@ -11,6 +11,8 @@
 //! *Transactions* that a split cuts need an entry in each piece, and hold their locks meanwhile. So boundaries avoid
 //! them, the model prices those that remain, and a split that cuts too many is not made.
 //!
+//! *Counters* lie beside their rows. A large range is cut inside of the prefix that they share only if it has nothing else.
+//!
 //! *Bounded*: a range is split only if its load exceeds the average load of a node divided by
 //! `hot_pieces_per_node` (at most four thresholds): smaller pieces do not balance nodes any better. So at
 //! any time at most that many ranges per node can be split, and load creates a bounded number of ranges.
@@ -440,7 +442,14 @@ fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> 
     let Some(key) = key else {
         return Err(format!("{summary}, but no key in its middle is known to cut at"));
     };
-    let why = format!("{summary}; {how} {}", show(&key));
+    let mut why = format!("{summary}; {how} {}", show(&key));
+    // Each such cut takes a while, so a range that outgrows them is halved instead.
+    let has_time = range.live_bytes() <= round.settings.split_bytes.saturating_mul(2);
+    let beside = split_keys::beside_shared_prefix(span, &key, &round.view.shared_prefixes).filter(|_| has_time);
+    if beside.is_some() {
+        why += ", but that would part rows from their counter";
+    }
+    let key = beside.unwrap_or(key);
     let mut plan = plan(span.start(), vec![key], &[0.5, 0.5], why);
     // Either half can have the growing end. The mark has no effect on a range whose load does not move.
     let is_growing = history.is_some_and(|history| history.is_growing);

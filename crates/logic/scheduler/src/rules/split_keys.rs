@@ -1,6 +1,6 @@
 //! Chooses split keys from the weighted sample of a range's keys.
 
-use crate::KeySample;
+use crate::{KeySample, SharedPrefix};
 use isotherm_types::{Key, KeyRange, boundary};
 use std::collections::BTreeMap;
 
@@ -137,6 +137,16 @@ fn cut_shares(span: &KeyRange, sample: &[KeySample], gaps: &[Gap]) -> Vec<f64> {
 pub(crate) fn median(span: &KeyRange, sample: &[KeySample]) -> Option<Key> {
     let cut = cut_near(&gaps(&shares(span, sample)), 0.5, 2);
     cut.map(|(key, _)| key).or_else(|| highest(span, sample))
+}
+
+/// A boundary beside the shortest of the `shared` prefixes that `key` would divide. `None` if it divides none, or only those in
+/// which all of `span` lies.
+pub(crate) fn beside_shared_prefix(span: &KeyRange, key: &Key, shared: &[SharedPrefix]) -> Option<Key> {
+    shared.iter().filter(|own| key.starts_with(&own.start)).find_map(|own| {
+        let mut ends = (1..key.len()).filter(|length| key[length - 1] == b'/');
+        let keys = KeyRange::prefix(&key[..ends.nth(own.slashes.checked_sub(1)?)?]);
+        [keys.start(), keys.end()].into_iter().find(|own| span.contains(own) && *own != span.start()).cloned()
+    })
 }
 
 /// A possible boundary between two neighbours of the sample.

@@ -79,7 +79,7 @@ impl Simulation {
             merges: Vec::new(),
             replicas_wanted: setup.replicas,
             replicas_max: Some(setup.replicas),
-            meta_zone: None,
+            ..ClusterView::default()
         };
         let mut run = Self {
             actual: vec![ActualLoad::default(); view.ranges.len()],

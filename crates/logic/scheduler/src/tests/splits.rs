@@ -192,6 +192,26 @@ fn sizes_grow_with_the_data_of_a_node_unless_they_are_set() {
 }
 
 #[test]
+fn rows_stay_with_their_counter_until_one_range_cannot_carry_them() {
+    let cut = |(start, end): (&'static str, &'static str), mib: u64| {
+        let mut world = hot(0.1, &[]);
+        let shared = |slashes| crate::SharedPrefix { start: "e/".into(), slashes };
+        world.view.shared_prefixes = [shared(2), shared(3)].into();
+        let range = world.get(1);
+        let span = isotherm_types::KeyRange::new(start, end).expect("a span");
+        std::sync::Arc::make_mut(&mut range.descriptor).span = span;
+        (range.size_bytes, range.middle) = (mib << 20, Some("e/acme/03/17".into()));
+        let decided = world.decided_by(Rule::Split);
+        decided.split_once(" at ").and_then(|(_, rest)| rest.split_once(':')).expect("a split").0.to_owned()
+    };
+    assert_eq!(cut(("", ""), 300), "e/acme/");
+    assert_eq!(cut(("e/acme/", ""), 300), "e/acme0");
+    assert_eq!(cut(("e/acme/", "e/acme0"), 300), "e/acme/03/");
+    assert_eq!(cut(("e/acme/03/", "e/acme/030"), 300), "e/acme/03/17");
+    assert_eq!(cut(("", ""), 600), "e/acme/03/17");
+}
+
+#[test]
 fn a_large_range_is_split_in_its_middle() {
     let mut world = hot(0.1, &[]);
     world.get(1).size_bytes = 300 << 20;

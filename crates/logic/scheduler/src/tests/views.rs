@@ -233,6 +233,7 @@ fn view() -> impl Strategy<Value = ClusterView> {
             replicas_wanted,
             replicas_max: (ids < 500).then_some(replicas_wanted),
             meta_zone: ids.is_multiple_of(2).then(|| "a".to_owned()),
+            ..ClusterView::default()
         },
     )
 }
