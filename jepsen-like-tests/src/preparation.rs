@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use isotherm_client::{Client, ErrorKind};
 use tokio::time::sleep;
 
-use crate::workload::{Workload, create_dashboard_table};
+use crate::workload::{Workload, create_dashboard_table, declare_quotas};
 
 /// Longest wait until old versions are removed: a new leader of the meta service begins after a minute, when all
 /// reads that earlier leaders knew have ended.
@@ -27,6 +27,9 @@ pub(crate) async fn prepare(
     }
     if workload == Workload::Dashboard {
         Box::pin(create_dashboard_table(client)).await?;
+    }
+    if workload == Workload::Quotas {
+        declare_quotas(client).await.context("declare the tables")?;
     }
     if workload == Workload::Reinsert {
         wait_for_removal(client).await.context("old versions are not removed")?;

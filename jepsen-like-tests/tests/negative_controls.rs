@@ -92,3 +92,16 @@ async fn dashboard_check_finds_kept_groups_without_rows() {
     let options = on_one_node(Workload::Dashboard);
     assert_rejected(options, Switch::TotalsKeepEmptyGroups, "differs from a scan").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quotas_check_finds_builds_that_count_the_rows_of_writers_twice() {
+    let options = RunOptions { seconds: 5, ..on_one_node(Workload::Quotas) };
+    assert_rejected(options, Switch::BuildIgnoresWriters, "differs from its rows").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quotas_check_finds_inserts_that_trust_a_cached_quota() {
+    // A node forgets a quota that it changes itself.
+    let options = RunOptions { meta_nodes: 1, ..RunOptions::new(Workload::Quotas, &[], 3, 1) };
+    assert_rejected(options, Switch::BoundsNotGuarded, "passed its quota").await;
+}

@@ -80,6 +80,14 @@ async fn reads_of_ranges_at_different_times_are_rejected() {
     assert!(reason.contains("but lacks"), "rejected for another reason: {}", report.line());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn counters_equal_their_rows_and_quotas_hold_while_nodes_are_killed() {
+    let mut options = RunOptions::new(Workload::Quotas, &[Fault::Kill], 8, 9);
+    options.calm_max = std::time::Duration::from_secs(3);
+    let report = run(&options).await.unwrap();
+    assert!(report.valid, "{}", report.line());
+}
+
 /// The simulation runs all workloads of transactions under faults, and costs less time.
 #[tokio::test(flavor = "multi_thread")]
 async fn transfers_across_ranges_are_exact_while_ranges_split() {

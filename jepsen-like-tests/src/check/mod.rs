@@ -14,6 +14,7 @@ mod joins;
 mod ledger;
 mod lists;
 mod pipeline;
+mod quotas;
 mod reading;
 mod redis;
 mod register;
@@ -105,6 +106,7 @@ pub fn check_operations(workload: Workload, operations: &[Operation]) -> Verdict
         Workload::Bank | Workload::RedisBank => bank::check(operations),
         Workload::RedisPipeline => pipeline::check(operations),
         Workload::Dashboard => dashboard::check(operations),
+        Workload::Quotas => quotas::check(operations),
         Workload::Redis => redis::check(operations),
         Workload::Skew => skew::check(operations).err().unwrap_or(Verdict::Valid),
         Workload::Ledger => ledger::check(operations).err().unwrap_or(Verdict::Valid),

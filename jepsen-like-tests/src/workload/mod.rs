@@ -17,6 +17,7 @@ mod ledger;
 mod lists;
 mod pace;
 mod pipeline;
+mod quotas;
 mod redis;
 mod register;
 mod reinsert;
@@ -47,6 +48,7 @@ pub(crate) use ledger::OPENING_SUM;
 pub(crate) use pace::IDLE_PERIOD;
 pub use pace::Pace;
 pub(crate) use pipeline::PIPELINES;
+pub(crate) use quotas::{COUNTERS, declare as declare_quotas};
 pub(crate) use sums::{SUM_GROUP_BYTES, TALLY_UNIT};
 
 /// The setting of an index. Totals without groups come from it, and the others from the rows.
@@ -91,6 +93,8 @@ pub enum Workload {
     Expiry,
     /// Repeated statements beside writes, undos, restores and changed declarations; each answer must equal a scan.
     Dashboard,
+    /// Writes by table beside new counters, changed quotas and `ALTER`; counters must equal their rows, and quotas must hold.
+    Quotas,
     /// `register` through the Redis port, with `WATCH` and `MULTI` as compare-and-set.
     RedisRegister,
     /// `counter` through the Redis port, with `INCRBY`, `HINCRBY` and scripts.
@@ -110,7 +114,7 @@ impl Workload {
 
     /// Whether it has transactions across ranges.
     pub fn is_transactional(self) -> bool {
-        Self::TRANSACTIONAL.contains(&self) || self == Workload::Dashboard
+        Self::TRANSACTIONAL.contains(&self) || matches!(self, Workload::Dashboard | Workload::Quotas)
     }
 
     /// Whether it repeats totals in SQL, which leaders can keep.
@@ -137,6 +141,7 @@ impl Workload {
         let accounts = format!("{REDIS_PREFIX}{}", spread_bank::PREFIX);
         match self {
             Workload::Dashboard => vec![dashboard::PREFIX.to_owned()],
+            Workload::Quotas => vec![quotas::PREFIX.to_owned()],
             Workload::RedisBank => vec![accounts],
             Workload::Redis => vec![accounts, REDIS_PREFIX.to_owned()],
             _ if self.is_redis() => vec![REDIS_PREFIX.to_owned()],
@@ -162,6 +167,7 @@ impl Workload {
             Workload::Lists => "lists",
             Workload::Expiry => "expiry",
             Workload::Dashboard => "dashboard",
+            Workload::Quotas => "quotas",
             Workload::RedisRegister => "redis-register",
             Workload::RedisCounter => "redis-counter",
             Workload::RedisBank => "redis-bank",
@@ -175,7 +181,7 @@ impl Workload {
         match self {
             Workload::Comments | Workload::Sums => 16,
             // Few, so that faults of single ranges hit the one in use, and old versions gather in few ranges.
-            Workload::Bank | Workload::Append | Workload::Reinsert | Workload::Dashboard => 2,
+            Workload::Bank | Workload::Append | Workload::Reinsert | Workload::Dashboard | Workload::Quotas => 2,
             // A Redis database lies in one of the first ranges, and is split afterwards.
             _ if self.is_redis() => 2,
             _ => 8,
@@ -235,6 +241,7 @@ enum Plan {
     Lists(lists::Lists),
     Expiry(expiry::Expiry),
     Dashboard(dashboard::Dashboard),
+    Quotas,
     SpreadBank(spread_bank::SpreadBank),
     Pipelines(pipeline::Pipelines),
     Redis(Box<redis::Redis>),
@@ -261,6 +268,7 @@ impl Plan {
             Workload::Lists => Plan::Lists(lists::Lists::default()),
             Workload::Expiry => Plan::Expiry(expiry::Expiry::default()),
             Workload::Dashboard => Plan::Dashboard(dashboard::Dashboard::default()),
+            Workload::Quotas => Plan::Quotas,
             Workload::RedisBank => Plan::SpreadBank(spread_bank::SpreadBank::default()),
             Workload::RedisPipeline => Plan::Pipelines(pipeline::Pipelines::default()),
             Workload::Redis => Plan::Redis(Box::default()),
@@ -286,6 +294,7 @@ impl Plan {
             Plan::Lists(lists) => lists.step(client).await,
             Plan::Expiry(expiry) => expiry.step(client).await,
             Plan::Dashboard(dashboard) => Box::pin(dashboard.step(client)).await,
+            Plan::Quotas => Box::pin(quotas::step(client)).await,
             Plan::SpreadBank(bank) => bank.step(client).await,
             Plan::Pipelines(pipelines) => pipelines.step(client).await,
             Plan::Redis(redis) => Box::pin(redis.step(client)).await,
@@ -315,6 +324,7 @@ impl Plan {
                 let finished = dashboard::finish(client, deadline).boxed_local().await;
                 finished.map_err(|error| format!("{error:#}"))
             }
+            Plan::Quotas => quotas::finish(client, deadline).boxed_local().await,
             Plan::SpreadBank(bank) => bank.finish(client, deadline).await,
             Plan::Pipelines(pipelines) => pipelines.finish(client, deadline).await,
             Plan::Redis(redis) => Box::pin(redis.finish(client, deadline)).await,
@@ -379,11 +389,14 @@ impl Running {
     /// Runs `work`, and meanwhile the operator of the workload on `target`, if it has one. The operator is no task as the
     /// clients are, so that undos and restores need not be `Send`.
     pub async fn with_operator<T: Target, R>(&self, target: T, work: LocalBoxFuture<'_, R>) -> R {
-        let (Plan::Dashboard(_), Some(cluster)) = (&*self.plan, target.native().cloned()) else {
+        let (Plan::Dashboard(_) | Plan::Quotas, Some(cluster)) = (&*self.plan, target.native().cloned()) else {
             return work.await;
         };
         let mut client = self.client(usize::MAX - 1, target);
-        let operating = dashboard::keep_operating(&mut client, &cluster).boxed_local();
+        let operating = match *self.plan {
+            Plan::Quotas => quotas::keep_operating(&mut client, &cluster).boxed_local(),
+            _ => dashboard::keep_operating(&mut client, &cluster).boxed_local(),
+        };
         tokio::select! {
             biased;
             output = work => output,
@@ -448,9 +461,9 @@ mod tests {
         check(workload, &recorder.events())
     }
 
-    /// The store in memory has no SQL, which `dashboard` needs.
+    /// The store in memory has no SQL, which `dashboard` and `quotas` need.
     fn workloads() -> Vec<Workload> {
-        Workload::value_variants().iter().copied().filter(|w| *w != Workload::Dashboard).collect()
+        Workload::value_variants().iter().copied().filter(|w| !matches!(w, Workload::Dashboard | Workload::Quotas)).collect()
     }
 
     #[tokio::test]

@@ -19,6 +19,7 @@ mod common;
 mod console;
 mod contained_failures;
 mod contract;
+mod counters;
 mod cut_meta;
 mod damage;
 mod debian_package;
