@@ -10,16 +10,18 @@ fn violation(operation: &Operation) -> Option<String> {
     let (key, output) = (&operation.key, &operation.output);
     let [at, answer, scan] = ["at", "answer", "scan"].map(|name| &output[name]);
     match operation.f {
-        Function::Compare if answer != scan => {
-            Some(format!("the counter {key} at {at} differs from its rows: {answer} instead of {scan}"))
-        }
+        Function::Compare if answer != scan => Some(format!(
+            "the counter {key} at {at} differs from its rows: {answer} instead of {scan}"
+        )),
         Function::Read => {
             // The quota can change within the log entry of the insert, before or after it.
             let quota = output["quotas"][0].as_i64().max(output["quotas"][1].as_i64());
             let sum = &output["sum"];
             (sum.as_i64() > quota).then(|| format!("an insert into {key} at {at} has passed its quota of {quota:?}: the sum is {sum}"))
         }
-        Function::Pipeline if has_outcome(operation, "invalid") => Some(format!("a valid row of {key} was refused as invalid")),
+        Function::Pipeline if has_outcome(operation, "invalid") => {
+            Some(format!("a valid row of {key} was refused as invalid"))
+        }
         Function::Write => Some(format!("a plain put of {key} has passed its counter by")),
         _ => None,
     }
@@ -39,7 +41,9 @@ pub(super) fn check(operations: &[Operation]) -> Verdict {
             return format!("the counter {name} was never compared").into();
         }
     }
-    match done().any(|own| own.f == Function::Read) && done().any(|own| has_outcome(own, "over limit")) {
+    match done().any(|own| own.f == Function::Read)
+        && done().any(|own| has_outcome(own, "over limit"))
+    {
         true => Verdict::Valid,
         false => "no insert was stored, or none has met its quota".into(),
     }
@@ -60,26 +64,32 @@ mod tests {
             ("compare", "used", equal.clone()),
             ("compare", "large", equal),
         ];
-        let events = valid.into_iter().skip(skipped).chain([more]).zip(0..).map(|((f, key, value), n)| {
-            let invoke = json!({"process": n, "type": "invoke", "f": f, "key": key, "time": 2 * n});
-            let ok = json!({
-                "process": n, "type": "ok", "f": f, "key": key, "time": 2 * n + 1,
-                "value": value, "result": value
+        let events =
+            valid.into_iter().skip(skipped).chain([more]).zip(0..).map(|((f, key, value), n)| {
+                let invoke =
+                    json!({"process": n, "type": "invoke", "f": f, "key": key, "time": 2 * n});
+                let ok = json!({
+                    "process": n, "type": "ok", "f": f, "key": key, "time": 2 * n + 1,
+                    "value": value, "result": value
+                });
+                format!("{invoke}\n{ok}")
             });
-            format!("{invoke}\n{ok}")
-        });
         crate::check::check(Quotas, &history(&Vec::from_iter(events).join("\n")))
     }
 
     #[test]
     fn wrong_counters_passed_quotas_and_plain_puts_are_rejected() {
-        let insert = |sum: i64| ("read", "acme/03", json!({"at": 7, "sum": sum, "quotas": [50, 20]}));
+        let insert =
+            |sum: i64| ("read", "acme/03", json!({"at": 7, "sum": sum, "quotas": [50, 20]}));
         assert_eq!(verdict(0, insert(50)), Verdict::Valid);
         assert_invalid(verdict(0, insert(51)), "passed its quota");
         let differs = json!({"at": 8, "answer": [["03", "2"]], "scan": [["03", "1"]]});
         assert_invalid(verdict(0, ("compare", "used", differs)), "differs from its rows");
         assert_invalid(verdict(0, ("write", "events/acme/03/1", Value::Null)), "plain put");
-        assert_invalid(verdict(0, ("pipeline", "acme/03", json!(["invalid"]))), "refused as invalid");
+        assert_invalid(
+            verdict(0, ("pipeline", "acme/03", json!(["invalid"]))),
+            "refused as invalid",
+        );
         assert_invalid(verdict(1, insert(50)), "none has met its quota");
         assert_invalid(verdict(2, insert(50)), "never compared");
     }

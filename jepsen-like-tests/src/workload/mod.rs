@@ -114,7 +114,8 @@ impl Workload {
 
     /// Whether it has transactions across ranges.
     pub fn is_transactional(self) -> bool {
-        Self::TRANSACTIONAL.contains(&self) || matches!(self, Workload::Dashboard | Workload::Quotas)
+        Self::TRANSACTIONAL.contains(&self)
+            || matches!(self, Workload::Dashboard | Workload::Quotas)
     }
 
     /// Whether it repeats totals in SQL, which leaders can keep.
@@ -181,7 +182,11 @@ impl Workload {
         match self {
             Workload::Comments | Workload::Sums => 16,
             // Few, so that faults of single ranges hit the one in use, and old versions gather in few ranges.
-            Workload::Bank | Workload::Append | Workload::Reinsert | Workload::Dashboard | Workload::Quotas => 2,
+            Workload::Bank
+            | Workload::Append
+            | Workload::Reinsert
+            | Workload::Dashboard
+            | Workload::Quotas => 2,
             // A Redis database lies in one of the first ranges, and is split afterwards.
             _ if self.is_redis() => 2,
             _ => 8,
@@ -389,7 +394,9 @@ impl Running {
     /// Runs `work`, and meanwhile the operator of the workload on `target`, if it has one. The operator is no task as the
     /// clients are, so that undos and restores need not be `Send`.
     pub async fn with_operator<T: Target, R>(&self, target: T, work: LocalBoxFuture<'_, R>) -> R {
-        let (Plan::Dashboard(_) | Plan::Quotas, Some(cluster)) = (&*self.plan, target.native().cloned()) else {
+        let (Plan::Dashboard(_) | Plan::Quotas, Some(cluster)) =
+            (&*self.plan, target.native().cloned())
+        else {
             return work.await;
         };
         let mut client = self.client(usize::MAX - 1, target);
@@ -463,7 +470,11 @@ mod tests {
 
     /// The store in memory has no SQL, which `dashboard` and `quotas` need.
     fn workloads() -> Vec<Workload> {
-        Workload::value_variants().iter().copied().filter(|w| !matches!(w, Workload::Dashboard | Workload::Quotas)).collect()
+        Workload::value_variants()
+            .iter()
+            .copied()
+            .filter(|w| !matches!(w, Workload::Dashboard | Workload::Quotas))
+            .collect()
     }
 
     #[tokio::test]

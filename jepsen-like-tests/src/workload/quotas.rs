@@ -26,7 +26,8 @@ const DECLARATIONS: [&str; 4] = [
     "INSERT INTO quotas VALUES ('acme', 50), ('bolt', 50), ('cave', 50)",
 ];
 
-const CREATE: &str = "CREATE COUNTER IF NOT EXISTS large ON events (month) SUM (units) WHERE units > 2";
+const CREATE: &str =
+    "CREATE COUNTER IF NOT EXISTS large ON events (month) SUM (units) WHERE units > 2";
 const DROP: &str = "DROP COUNTER IF EXISTS large";
 /// The operator repeats each until it succeeds.
 const CHANGES: [&str; 7] = [
@@ -71,7 +72,11 @@ async fn number(cluster: &Client, text: &str, at: Timestamp) -> Result<Option<i6
 }
 
 /// Records a counter beside the groups of its rows at the same timestamp.
-async fn compare<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, counter: usize) -> bool {
+async fn compare<T: Target>(
+    client: &mut WorkloadClient<T>,
+    cluster: &Client,
+    counter: usize,
+) -> bool {
     let (name, of_counter, of_rows) = COUNTERS[counter];
     let work = async {
         let at = cluster.timestamp().await.map_err(op_error)?;
@@ -83,18 +88,34 @@ async fn compare<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, co
 }
 
 /// Records the sum of a group as of the commit of an insert, and its quota before and after the log entry of that.
-async fn look_back<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, group: (&str, &str), at: Timestamp) {
+async fn look_back<T: Target>(
+    client: &mut WorkloadClient<T>,
+    cluster: &Client,
+    group: (&str, &str),
+    at: Timestamp,
+) {
     let (customer, month) = group;
-    let sum = format!("SELECT sum(units) FROM events WHERE customer = '{customer}' AND month = '{month}'");
+    let sum = format!(
+        "SELECT sum(units) FROM events WHERE customer = '{customer}' AND month = '{month}'"
+    );
     let quota = format!("SELECT units FROM quotas WHERE customer = '{customer}'");
     let work = async {
-        let quotas = [number(cluster, &quota, Timestamp(at.get() - 1)).await?, number(cluster, &quota, at).await?];
-        Ok(Completion::value(json!({"at": at.get(), "sum": number(cluster, &sum, at).await?, "quotas": quotas})))
+        let quotas = [
+            number(cluster, &quota, Timestamp(at.get() - 1)).await?,
+            number(cluster, &quota, at).await?,
+        ];
+        Ok(Completion::value(
+            json!({"at": at.get(), "sum": number(cluster, &sum, at).await?, "quotas": quotas}),
+        ))
     };
     client.perform(Function::Read, format!("{customer}/{month}"), Value::Null, work).await;
 }
 
-async fn insert<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, (customer, month): (&str, &str)) {
+async fn insert<T: Target>(
+    client: &mut WorkloadClient<T>,
+    cluster: &Client,
+    (customer, month): (&str, &str),
+) {
     let mut batch = Insert::new("events", ["customer", "month", "id", "units"]);
     for _ in 0..client.rng.usize(1..4) {
         let (id, units) = (client.rng.i64(0..IDS), client.rng.i64(1..10));
@@ -131,12 +152,22 @@ pub(super) async fn step<T: Target>(client: &mut WorkloadClient<T>) {
         return;
     }
     let rng = &mut client.rng;
-    let (customer, month, id) = (CUSTOMERS[rng.usize(..CUSTOMERS.len())], MONTHS[rng.usize(..MONTHS.len())], rng.i64(0..IDS));
+    let (customer, month, id) = (
+        CUSTOMERS[rng.usize(..CUSTOMERS.len())],
+        MONTHS[rng.usize(..MONTHS.len())],
+        rng.i64(0..IDS),
+    );
     let text = match rng.u8(..20) {
         0..10 => return insert(client, &cluster, (customer, month)).await,
-        10..14 => format!("DELETE FROM events WHERE customer = '{customer}' AND month = '{month}' AND id BETWEEN {id} AND {id} + 5"),
-        14 | 15 => format!("UPDATE events SET units = nullif(units - 1, 0) WHERE month = '{month}' AND id = {id}"),
-        16..19 => format!("UPDATE quotas SET units = {} WHERE customer = '{customer}'", rng.i64(10..60)),
+        10..14 => format!(
+            "DELETE FROM events WHERE customer = '{customer}' AND month = '{month}' AND id BETWEEN {id} AND {id} + 5"
+        ),
+        14 | 15 => format!(
+            "UPDATE events SET units = nullif(units - 1, 0) WHERE month = '{month}' AND id = {id}"
+        ),
+        16..19 => {
+            format!("UPDATE quotas SET units = {} WHERE customer = '{customer}'", rng.i64(10..60))
+        }
         _ => {
             let key = format!("{PREFIX}{customer}/{month}/{id}");
             let put = cluster.put(key.clone(), r#"{"units":5}"#);
@@ -145,12 +176,19 @@ pub(super) async fn step<T: Target>(client: &mut WorkloadClient<T>) {
             return;
         }
     };
-    let work = async { cluster.execute_sql(text.as_str()).await.map(|_| Completion::default()).map_err(op_error) };
+    let work = async {
+        cluster.execute_sql(text.as_str()).await.map(|_| Completion::default()).map_err(op_error)
+    };
     client.perform(Function::Execute, text.as_str(), Value::Null, work).await;
 }
 
 /// Whether the statement has succeeded within this `time`. Otherwise it is cancelled.
-async fn change<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, text: &str, time: Duration) -> bool {
+async fn change<T: Target>(
+    client: &mut WorkloadClient<T>,
+    cluster: &Client,
+    text: &str,
+    time: Duration,
+) -> bool {
     let work = async {
         let done = timeout(time, cluster.execute_sql(text)).await;
         done.map_err(|_| OpError::Unknown("cancelled".to_owned()))?.map_err(op_error)?;
@@ -159,14 +197,28 @@ async fn change<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client, tex
     client.perform(Function::Operate, text, Value::Null, work).await.is_some()
 }
 
-pub(super) async fn keep_operating<T: Target>(client: &mut WorkloadClient<T>, cluster: &Client) -> Infallible {
+pub(super) async fn keep_operating<T: Target>(
+    client: &mut WorkloadClient<T>,
+    cluster: &Client,
+) -> Infallible {
     loop {
         for text in CHANGES {
             // A third is first cancelled, at any of its steps.
-            let mut time = Duration::from_millis(if client.rng.u8(..3) == 0 { client.rng.u64(1..40) } else { 10_000 });
+            let mut time = Duration::from_millis(if client.rng.u8(..3) == 0 {
+                client.rng.u64(1..40)
+            } else {
+                10_000
+            });
             // A cancelled statement can take effect after later ones, and leave a state that this one does not fit.
             for _ in 0..5 {
-                if change(client, cluster, text, std::mem::replace(&mut time, Duration::from_secs(10))).await {
+                if change(
+                    client,
+                    cluster,
+                    text,
+                    std::mem::replace(&mut time, Duration::from_secs(10)),
+                )
+                .await
+                {
                     break;
                 }
                 client.pause_before_retry().await;
@@ -175,12 +227,16 @@ pub(super) async fn keep_operating<T: Target>(client: &mut WorkloadClient<T>, cl
         }
         // Between rows and their counter, so that transactions span ranges.
         let (customer, id) = (CUSTOMERS[client.rng.usize(..CUSTOMERS.len())], client.rng.u8(1..3));
-        let _ = cluster.admin().split_at(vec![Key::from(format!("{PREFIX}{customer}/03/{id}"))]).await;
+        let _ =
+            cluster.admin().split_at(vec![Key::from(format!("{PREFIX}{customer}/03/{id}"))]).await;
     }
 }
 
 /// Whatever the operator has left unfinished, the second counter can be built once more.
-pub(super) async fn finish<T: Target>(client: &mut WorkloadClient<T>, deadline: Instant) -> Result<(), String> {
+pub(super) async fn finish<T: Target>(
+    client: &mut WorkloadClient<T>,
+    deadline: Instant,
+) -> Result<(), String> {
     let cluster = client.target.native().cloned().ok_or("the workload needs a cluster")?;
     let time = deadline.saturating_duration_since(Instant::now());
     while !(change(client, &cluster, DROP, time).await

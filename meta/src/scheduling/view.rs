@@ -36,7 +36,13 @@ pub(crate) struct Views {
 
 impl Views {
     pub(crate) fn new(now: Instant, zone: Option<String>) -> Self {
-        Self { began: now, zone, known: HashMap::new(), stalled: HashMap::new(), shared_prefixes: None }
+        Self {
+            began: now,
+            zone,
+            known: HashMap::new(),
+            stalled: HashMap::new(),
+            shared_prefixes: None,
+        }
     }
 
     /// `at` on the clock of the views, in milliseconds.
@@ -100,7 +106,10 @@ impl Views {
         let (_, all) = self.shared_prefixes.get_or_insert_with(|| {
             let declared: BTreeMap<String, String> = state.catalog().texts(Kind::Table).collect();
             let all = Tables::of_settings(&declared).shared_prefixes().into_iter();
-            (digest, all.map(|(start, slashes)| SharedPrefix { start: start.into(), slashes }).collect())
+            (
+                digest,
+                all.map(|(start, slashes)| SharedPrefix { start: start.into(), slashes }).collect(),
+            )
         });
         all.clone()
     }

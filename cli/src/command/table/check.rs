@@ -87,7 +87,11 @@ fn verdict(is_right: bool) -> Result<(), Failure> {
     if is_right { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
 }
 
-fn print(global: &Global, report: &TableReport<'_>, counters: &[CounterReport]) -> Result<(), Failure> {
+fn print(
+    global: &Global,
+    report: &TableReport<'_>,
+    counters: &[CounterReport],
+) -> Result<(), Failure> {
     let (encoding, TableReport { rows, bad_rows, other_keys, listed }) =
         (global.encoding(), report);
     if global.format() == OutputFormat::Json {

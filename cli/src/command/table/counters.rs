@@ -35,7 +35,8 @@ pub async fn check(
     let all = Vec::from_iter(tables.counter(name).into_iter().chain(tables.counters_fed_by(name)));
     for (_, counter) in all {
         let name = counter.name.clone();
-        let repaired = if repair { Some(writer.repair(&name).await.map_err(failure)?) } else { None };
+        let repaired =
+            if repair { Some(writer.repair(&name).await.map_err(failure)?) } else { None };
         let (wrong_groups, findings) = match writer.wrong_groups(&name, limit).await {
             Ok(found) => (found.count, found.shown),
             Err(DefineError::Statement(error)) => (0, vec![error.message]),
@@ -51,9 +52,7 @@ pub fn are_right(reports: &[CounterReport]) -> bool {
 }
 
 pub fn as_json(reports: &[CounterReport]) -> Value {
-    let one = |CounterReport { name, wrong_groups, findings, repaired }: &CounterReport| {
-        json!({"name": name, "wrong_groups": wrong_groups, "findings": findings, "repaired": repaired})
-    };
+    let one = |CounterReport { name, wrong_groups, findings, repaired }: &CounterReport| json!({"name": name, "wrong_groups": wrong_groups, "findings": findings, "repaired": repaired});
     reports.iter().map(one).collect()
 }
 
@@ -63,7 +62,9 @@ pub fn print(reports: &[CounterReport]) -> Result<(), Failure> {
         let repaired = repaired.map_or(String::new(), |count| format!("; repaired: {count}"));
         let advice = if *wrong_groups > 0 { "; add --repair to correct them" } else { "" };
         if *wrong_groups > 0 || findings.is_empty() {
-            output::line(&format!("counter {name}: wrong groups: {wrong_groups}{repaired}{advice}"))?;
+            output::line(&format!(
+                "counter {name}: wrong groups: {wrong_groups}{repaired}{advice}"
+            ))?;
         }
     }
     Ok(())

@@ -35,7 +35,16 @@ pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> 
             let counters = counters::check(client, &tables, &name, (repair, limit)).await?;
             match tables.counter(&name) {
                 Some(_) => check::report_counters(global, &counters),
-                None => check::run(global, client, &find(client, &name).await?.0, limit, (&tables, &counters)).await,
+                None => {
+                    check::run(
+                        global,
+                        client,
+                        &find(client, &name).await?.0,
+                        limit,
+                        (&tables, &counters),
+                    )
+                    .await
+                }
             }
         }
         TableCommand::List => list(global, &declared(client).await?),

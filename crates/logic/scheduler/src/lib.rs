@@ -33,7 +33,8 @@ pub use isotherm_types::load::{
 pub use scheduler::Scheduler;
 pub use settings::Settings;
 pub use view::{
-    ClusterView, DesiredState, Liveness, NodeView, PendingMerge, PendingMove, RangeView, SharedPrefix,
+    ClusterView, DesiredState, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
+    SharedPrefix,
 };
 
 #[cfg(test)]

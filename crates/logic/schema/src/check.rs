@@ -84,9 +84,9 @@ impl<'r> StoredRow<'r> {
     /// Calls `read` with the cell of a column, without the escapes of a key.
     fn with_cell<T>(&self, at: usize, read: impl FnOnce(Cell<'_>) -> T) -> T {
         match self.cell(at) {
-            Cell::Plain(part) if self.is_part(at) && part.contains(&b'%') => {
-                read(key_shape::unescaped(part).to_text().as_deref().map_or(Cell::Missing, Cell::Plain))
-            }
+            Cell::Plain(part) if self.is_part(at) && part.contains(&b'%') => read(
+                key_shape::unescaped(part).to_text().as_deref().map_or(Cell::Missing, Cell::Plain),
+            ),
             cell => read(cell),
         }
     }

@@ -29,13 +29,19 @@ fn is_dropping(table: &Table) -> bool {
 }
 
 fn being_dropped(name: &str) -> PgError {
-    let why = format!("table \"{name}\" is being dropped: if that was interrupted, repeat DROP TABLE");
+    let why =
+        format!("table \"{name}\" is being dropped: if that was interrupted, repeat DROP TABLE");
     SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE.error(why)
 }
 
 /// The grouping of a counter, and then those of the copies of its bounds, each with the table of its rows.
-fn groupings<'t>(tables: &'t Tables, table: &'t Table, counter: &Counter) -> Result<Vec<(&'t Table, Grouping)>, PgError> {
-    let (mut own, mut all, mut numbers) = (Grouping::of_counter(table, counter)?, Vec::new(), BTreeSet::new());
+fn groupings<'t>(
+    tables: &'t Tables,
+    table: &'t Table,
+    counter: &Counter,
+) -> Result<Vec<(&'t Table, Grouping)>, PgError> {
+    let (mut own, mut all, mut numbers) =
+        (Grouping::of_counter(table, counter)?, Vec::new(), BTreeSet::new());
     for (at, bound) in counter.all_bounds().enumerate() {
         let source = match &bound.limit {
             Limit::Column { table, .. } => tables.get(table),
@@ -64,7 +70,9 @@ impl Counters {
             let Ok(declaration) = all[0].1.declaration(table, &counter.group_by) else { continue };
             let read_as = Table::prepared(counter.name.clone(), declaration);
             counters.by_name.insert(counter.name.clone(), (table.name().to_owned(), read_as));
-            for (source, grouping) in all.into_iter().filter(|_| counter.is_maintained() && !is_dropping(table)) {
+            for (source, grouping) in
+                all.into_iter().filter(|_| counter.is_maintained() && !is_dropping(table))
+            {
                 counters.by_source.entry(source.name().to_owned()).or_default().push(grouping);
             }
         }
@@ -75,7 +83,8 @@ impl Counters {
 impl Tables {
     /// All counters, each with its table.
     pub fn counters(&self) -> impl Iterator<Item = (&Table, &Counter)> {
-        self.iter().flat_map(|table| table.declaration().counters.iter().map(move |own| (table, own)))
+        self.iter()
+            .flat_map(|table| table.declaration().counters.iter().map(move |own| (table, own)))
     }
 
     /// The counter with this name, and its table.
@@ -85,8 +94,13 @@ impl Tables {
     }
 
     /// The counters of the table with this name, and those that take a bound from it.
-    pub fn counters_fed_by<'t>(&'t self, name: &'t str) -> impl Iterator<Item = (&'t Table, &'t Counter)> {
-        self.counters().filter(move |(table, own)| table.name() == name || own.bound_columns().any(|(source, _)| source == name))
+    pub fn counters_fed_by<'t>(
+        &'t self,
+        name: &'t str,
+    ) -> impl Iterator<Item = (&'t Table, &'t Counter)> {
+        self.counters().filter(move |(table, own)| {
+            table.name() == name || own.bound_columns().any(|(source, _)| source == name)
+        })
     }
 
     /// The table with this name, or the counter as a table.
@@ -108,9 +122,13 @@ impl Tables {
         match (self.get(name), self.counter(name)) {
             (Some(table), _) if is_dropping(table) => Err(being_dropped(name)),
             (Some(table), _) => Ok(table),
-            (None, Some((table, _))) => Err(SqlState::WRONG_OBJECT_TYPE
-                .error(format!("\"{name}\" is a counter, which follows its table: change the rows of {}", table.name()))),
-            (None, None) => Err(SqlState::UNDEFINED_TABLE.error(format!("relation \"{name}\" does not exist"))),
+            (None, Some((table, _))) => Err(SqlState::WRONG_OBJECT_TYPE.error(format!(
+                "\"{name}\" is a counter, which follows its table: change the rows of {}",
+                table.name()
+            ))),
+            (None, None) => {
+                Err(SqlState::UNDEFINED_TABLE.error(format!("relation \"{name}\" does not exist")))
+            }
         }
     }
 
@@ -120,8 +138,13 @@ impl Tables {
     }
 
     /// The groupings that writes change for the counter with this name, each with the table of its rows.
-    pub fn groupings_of_counter<'t>(&'t self, name: &'t str) -> impl Iterator<Item = (&'t Table, &'t Grouping)> {
-        let all = self.iter().flat_map(|table| self.groupings(table.name()).iter().map(move |own| (table, own)));
+    pub fn groupings_of_counter<'t>(
+        &'t self,
+        name: &'t str,
+    ) -> impl Iterator<Item = (&'t Table, &'t Grouping)> {
+        let all = self
+            .iter()
+            .flat_map(|table| self.groupings(table.name()).iter().map(move |own| (table, own)));
         all.filter(move |(_, grouping)| grouping.counter == name)
     }
 
@@ -145,7 +168,8 @@ impl Tables {
     /// Whether only a write by table may change this key: it belongs to a counter, or its row feeds one.
     pub fn is_counted(&self, key: &[u8]) -> bool {
         !self.counters.by_name.is_empty()
-            && (self.of_key(key).any(|table| !self.groupings(table.name()).is_empty()) || self.is_counter_key(key))
+            && (self.of_key(key).any(|table| !self.groupings(table.name()).is_empty())
+                || self.is_counter_key(key))
     }
 
     /// Whether a key belongs to a counter that is being dropped, or to a bound that it no longer has.
@@ -159,7 +183,12 @@ impl Tables {
 
     /// For each prefix that rows share with their groups: how its keys start, and its number of slashes. Shorter ones come first.
     pub fn shared_prefixes(&self) -> BTreeSet<(Vec<u8>, usize)> {
-        self.counters.by_source.values().flatten().filter_map(|own| own.keys.shared_prefix()).collect()
+        self.counters
+            .by_source
+            .values()
+            .flatten()
+            .filter_map(|own| own.keys.shared_prefix())
+            .collect()
     }
 
     /// Refuses these declarations if one of their counters could not be kept.
@@ -167,39 +196,57 @@ impl Tables {
         let mut names = BTreeSet::from_iter(self.iter().map(Table::name));
         for (table, counter) in self.counters() {
             if !names.insert(&counter.name) {
-                return Err(SqlState::DUPLICATE_TABLE.error(format!("relation \"{}\" already exists", counter.name)));
+                return Err(SqlState::DUPLICATE_TABLE
+                    .error(format!("relation \"{}\" already exists", counter.name)));
             }
             self.check_counter(table, counter)?;
         }
         match self.counters.by_source.iter().find(|(_, all)| all.len() > GROUPINGS_MAX) {
-            Some((name, _)) => Err(SqlState::PROGRAM_LIMIT_EXCEEDED
-                .error(format!("a table feeds at most {GROUPINGS_MAX} counters and bounds: drop one of {name}"))),
+            Some((name, _)) => Err(SqlState::PROGRAM_LIMIT_EXCEEDED.error(format!(
+                "a table feeds at most {GROUPINGS_MAX} counters and bounds: drop one of {name}"
+            ))),
             None => Ok(()),
         }
     }
 
     /// Refuses a `counter` that does not fit its `table`, or the tables of its bounds.
     pub fn check_counter(&self, table: &Table, counter: &Counter) -> Result<(), PgError> {
-        let invalid = |why: String| SqlState::INVALID_TABLE_DEFINITION.error(format!("counter \"{}\": {why}", counter.name));
+        let invalid = |why: String| {
+            SqlState::INVALID_TABLE_DEFINITION.error(format!("counter \"{}\": {why}", counter.name))
+        };
         Table::check_name(&counter.name).map_err(invalid)?;
         if counter.sums.len() > Tally::SUMS_MAX {
             return Err(invalid(format!("it may have {} sums", Tally::SUMS_MAX)));
         }
-        if let Some(name) = counter.filter.iter().flat_map(|own| &own.columns).find(|own| table.position(own).is_none()) {
+        if let Some(name) = counter
+            .filter
+            .iter()
+            .flat_map(|own| &own.columns)
+            .find(|own| table.position(own).is_none())
+        {
             return Err(invalid(format!("its condition needs a column {name}")));
         }
         let all = groupings(self, table, counter)?;
         Table::of(all[0].1.declaration(table, &counter.group_by)?).map_err(invalid)?;
         for (source, grouping) in &all {
-            let others = self.overlapping(source.key()).filter(|other| other.name() != source.name());
+            let others =
+                self.overlapping(source.key()).filter(|other| other.name() != source.name());
             if let Some(other) = others.chain(self.overlapping(grouping.pattern())).next() {
-                return Err(invalid(format!("the table {} shares keys with it or with {}: drop that declaration", other.name(), source.name())));
+                return Err(invalid(format!(
+                    "the table {} shares keys with it or with {}: drop that declaration",
+                    other.name(),
+                    source.name()
+                )));
             }
             if is_dropping(source) && !is_dropping(table) {
                 return Err(being_dropped(source.name()));
             }
-            if grouping.pattern().shape().len() > key_shape::BYTES_MAX || table.key().to_string().contains(GROUPS_MARK) {
-                return Err(invalid(format!("the key of its table is too long, or contains {GROUPS_MARK}")));
+            if grouping.pattern().shape().len() > key_shape::BYTES_MAX
+                || table.key().to_string().contains(GROUPS_MARK)
+            {
+                return Err(invalid(format!(
+                    "the key of its table is too long, or contains {GROUPS_MARK}"
+                )));
             }
         }
         Ok(())

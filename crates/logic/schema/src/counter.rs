@@ -103,8 +103,18 @@ impl Counter {
         let sums = measures.iter().filter_map(|own| own.sum.clone()).collect();
         let (bounds, state) = (Vec::new(), CounterState::Building);
         let (next_bounds, statement, builder, built_at) = (None, None, 0, 0);
-        let mut counter =
-            Self { name, group_by, sums, filter, bounds, next_bounds, state, statement, builder, built_at };
+        let mut counter = Self {
+            name,
+            group_by,
+            sums,
+            filter,
+            bounds,
+            next_bounds,
+            state,
+            statement,
+            builder,
+            built_at,
+        };
         counter.next_bounds = Some(counter.bounds_with(measures)?);
         Ok(counter)
     }
@@ -132,13 +142,19 @@ impl Counter {
         for Measure { sum, min, max } in measures {
             let position = |column: &String| {
                 self.sums.iter().position(|own| own == column).map(|at| at + 1).ok_or_else(|| {
-                    let why = format!("counter \"{}\" has no sum of \"{column}\": create another counter for it", self.name);
+                    let why = format!(
+                        "counter \"{}\" has no sum of \"{column}\": create another counter for it",
+                        self.name
+                    );
                     SqlState::UNDEFINED_COLUMN.error(why)
                 })
             };
             let measure = sum.as_ref().map_or(Ok(0), position)?;
             if named.contains(&measure) {
-                let why = format!("\"{}\" is named twice: give MIN and MAX together", sum.as_deref().unwrap_or("count"));
+                let why = format!(
+                    "\"{}\" is named twice: give MIN and MAX together",
+                    sum.as_deref().unwrap_or("count")
+                );
                 return Err(SqlState::DUPLICATE_COLUMN.error(why));
             }
             named.push(measure);
@@ -215,10 +231,16 @@ impl Counter {
         let name = &self.name;
         let why = match self.state {
             CounterState::Ready if at.get() >= self.built_at => return Ok(()),
-            CounterState::Ready => "was not built yet at that time: group the rows of its table".to_owned(),
-            CounterState::Dropping => "is being dropped: if that was interrupted, repeat DROP COUNTER".to_owned(),
+            CounterState::Ready => {
+                "was not built yet at that time: group the rows of its table".to_owned()
+            }
+            CounterState::Dropping => {
+                "is being dropped: if that was interrupted, repeat DROP COUNTER".to_owned()
+            }
             CounterState::Building | CounterState::Stale => {
-                format!("is not built yet: if nothing is building it, run `isotherm table check {name} --repair`")
+                format!(
+                    "is not built yet: if nothing is building it, run `isotherm table check {name} --repair`"
+                )
             }
         };
         Err(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE.error(format!("counter \"{name}\" {why}")))

@@ -43,7 +43,8 @@ pub struct GroupKeys {
 impl GroupKeys {
     /// The keys beside the rows of `counted` for the groups by `columns`, whose values come from rows of `source`.
     fn new(counted: &Table, name: &str, columns: &[&str], source: &Table) -> Result<Self, PgError> {
-        let leading = counted.key().parts().map(|(part, _)| part).take_while(|part| columns.contains(part));
+        let leading =
+            counted.key().parts().map(|(part, _)| part).take_while(|part| columns.contains(part));
         let leading = Vec::from_iter(leading);
         let others = Vec::from_iter(columns.iter().copied().filter(|own| !leading.contains(own)));
         let pattern = counted.key().of_groups(leading.len(), name, &others);
@@ -192,19 +193,27 @@ impl Grouping {
                 let exact = number.filter(|own| own.rounded(scale.into(), Rounding::Floor) == *own);
                 let units = exact.and_then(|own| units_of(&own, scale)).ok_or_else(|| {
                     let name = self.measure_name(measure);
-                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE.error(format!("the bound {text} is no value that {name} can have"))
+                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE
+                        .error(format!("the bound {text} is no value that {name} can have"))
                 })?;
-                return Ok((GroupBound { measure, is_max, limit: GroupLimit::Constant(units) }, None));
+                return Ok((
+                    GroupBound { measure, is_max, limit: GroupLimit::Constant(units) },
+                    None,
+                ));
             }
             (Limit::Column { table, .. }, None) => {
-                return Err(SqlState::UNDEFINED_TABLE.error(format!("relation \"{table}\" does not exist")));
+                return Err(
+                    SqlState::UNDEFINED_TABLE.error(format!("relation \"{table}\" does not exist"))
+                );
             }
             (Limit::Column { column, .. }, Some(source)) => (source, column),
         };
         let columns = Vec::from_iter(source.key().parts().map(|(part, _)| part));
         for part in &columns {
             let is_grouped = self.keys.pattern.position(part).is_some();
-            if !is_grouped || !are_spelled_alike(column(counted, part)?.1.kind, column(source, part)?.1.kind) {
+            if !is_grouped
+                || !are_spelled_alike(column(counted, part)?.1.kind, column(source, part)?.1.kind)
+            {
                 return Err(invalid(format!(
                     "the primary key of {} has the column \"{part}\", so the counter has to group by a column of that name and type",
                     source.name()
@@ -222,23 +231,39 @@ impl Grouping {
             filter: None,
         };
         let keys = GroupKeys::new(counted, &own_name, &columns, counted)?;
-        let limit = GroupLimit::Copy { keys, form: copies.tally(&[]), table: source.name().to_owned() };
+        let limit =
+            GroupLimit::Copy { keys, form: copies.tally(&[]), table: source.name().to_owned() };
         Ok((GroupBound { measure, is_max, limit }, Some(copies)))
     }
 
     /// The declaration of the table as which statements read these groups of `table`. It has the columns `group_by` in that order.
-    pub(crate) fn declaration(&self, table: &Table, group_by: &[String]) -> Result<Declaration, PgError> {
+    pub(crate) fn declaration(
+        &self,
+        table: &Table,
+        group_by: &[String],
+    ) -> Result<Declaration, PgError> {
         let mut columns = Vec::new();
         for name in group_by {
             let (_, own) = column(table, name)?;
             columns.push(Column { not_null: own.not_null, ..Column::new(name.clone(), own.kind) });
         }
-        columns.push(Column { not_null: true, ..Column::new(Tally::COUNT_FIELD, ColumnType::Bigint) });
+        columns
+            .push(Column { not_null: true, ..Column::new(Tally::COUNT_FIELD, ColumnType::Bigint) });
         for (at, sum) in self.sums.iter().enumerate() {
-            let kind = sum.scale.map_or(ColumnType::Bigint, |scale| ColumnType::Decimal { precision: 39, scale: scale.into() });
-            columns.push(Column { stored_as: Some(Tally::sum_field(at + 1)), ..Column::new(sum.name.clone(), kind) });
+            let kind = sum.scale.map_or(ColumnType::Bigint, |scale| ColumnType::Decimal {
+                precision: 39,
+                scale: scale.into(),
+            });
+            columns.push(Column {
+                stored_as: Some(Tally::sum_field(at + 1)),
+                ..Column::new(sum.name.clone(), kind)
+            });
         }
-        Ok(Declaration { columns, is_strict: true, ..Declaration::new(self.keys.pattern.clone(), Vec::new()) })
+        Ok(Declaration {
+            columns,
+            is_strict: true,
+            ..Declaration::new(self.keys.pattern.clone(), Vec::new())
+        })
     }
 
     pub(crate) fn pattern(&self) -> &KeyPattern {
@@ -258,26 +283,44 @@ impl Grouping {
     /// The tally without bounds that adds `by`: the count first, and 0 for what it lacks.
     pub fn tally(&self, by: &[Total]) -> Tally {
         let scales = std::iter::once(None).chain(self.sums.iter().map(|sum| sum.scale));
-        let addend = |(at, scale): (usize, Option<u8>)| {
-            Addend { by: by.get(at).copied().unwrap_or_default(), scale, min: None, max: None }
+        let addend = |(at, scale): (usize, Option<u8>)| Addend {
+            by: by.get(at).copied().unwrap_or_default(),
+            scale,
+            min: None,
+            max: None,
         };
         Tally(scales.enumerate().map(addend).collect())
     }
 
     /// The key of the group of a `row` of `table`, and what the row `adds` to it or else takes from it. `None` if it is left out.
-    pub fn share_of(&self, table: &Table, row: &[Value], adds: bool) -> Result<Option<(Key, Vec<Total>)>, PgError> {
+    pub fn share_of(
+        &self,
+        table: &Table,
+        row: &[Value],
+        adds: bool,
+    ) -> Result<Option<(Key, Vec<Total>)>, PgError> {
         let refused = |state: SqlState, why: &str| {
-            self.named_in(state.error(format!("counter \"{}\" cannot count a row of {}: {why}", self.counter, table.name())))
+            self.named_in(state.error(format!(
+                "counter \"{}\" cannot count a row of {}: {why}",
+                self.counter,
+                table.name()
+            )))
         };
         match self.filter.as_ref().map(|filter| table.evaluate(filter, row)) {
             None | Some(Value::Bool(true)) => {}
-            Some(Value::Invalid) => return Err(refused(SqlState::DATA_EXCEPTION, "its condition cannot be computed")),
+            Some(Value::Invalid) => {
+                return Err(refused(SqlState::DATA_EXCEPTION, "its condition cannot be computed"));
+            }
             Some(_) => return Ok(None),
         }
-        let mut read = self.keys.parts.iter().map(|(at, _)| *at).chain(self.sums.iter().map(|sum| sum.at));
+        let mut read =
+            self.keys.parts.iter().map(|(at, _)| *at).chain(self.sums.iter().map(|sum| sum.at));
         if let Some(at) = read.find(|at| row[*at] == Value::Invalid) {
             let Column { name, kind, .. } = &table.declaration().columns[at];
-            return Err(refused(SqlState::INVALID_TEXT_REPRESENTATION, &format!("its \"{name}\" is no {kind}")));
+            return Err(refused(
+                SqlState::INVALID_TEXT_REPRESENTATION,
+                &format!("its \"{name}\" is no {kind}"),
+            ));
         }
         let sign: i64 = if adds { 1 } else { -1 };
         let mut by = Vec::with_capacity(1 + self.sums.len());
@@ -287,14 +330,18 @@ impl Grouping {
                 by.push(Total::default());
                 continue;
             };
-            let units = units_of(number, sum.scale.unwrap_or(0)).and_then(|units| units.checked_mul(sign.into()));
+            let units = units_of(number, sum.scale.unwrap_or(0))
+                .and_then(|units| units.checked_mul(sign.into()));
             let sum = units.ok_or_else(|| self.overflow(by.len()))?;
             by.push(Total { values: sign, sum });
         }
         let key = self.keys.key(row);
         // The key of a copy has the number of its bound beside parts of this one.
         if key.len() > KEY_BYTES_MAX - 16 {
-            return Err(refused(SqlState::PROGRAM_LIMIT_EXCEEDED, "the values of its group are too long for a key"));
+            return Err(refused(
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                "the values of its group are too long for a key",
+            ));
         }
         Ok(Some((key.into(), by)))
     }
@@ -305,7 +352,10 @@ impl Grouping {
 
     /// What messages call the count, which is 0, or a sum.
     pub fn measure_name(&self, measure: usize) -> &str {
-        measure.checked_sub(1).and_then(|at| self.sums.get(at)).map_or(Tally::COUNT_FIELD, |sum| &sum.name)
+        measure
+            .checked_sub(1)
+            .and_then(|at| self.sums.get(at))
+            .map_or(Tally::COUNT_FIELD, |sum| &sum.name)
     }
 
     /// The words for the group with this `key`, such as ` for (customer)=(acme)`. Empty if there is only one group.
@@ -314,7 +364,9 @@ impl Grouping {
         for (name, part) in self.keys.pattern.parts() {
             let text = part.apply(&key).to_text();
             names.push(name);
-            values.push(text.map_or("null".to_owned(), |text| String::from_utf8_lossy(&text).into_owned()));
+            values.push(
+                text.map_or("null".to_owned(), |text| String::from_utf8_lossy(&text).into_owned()),
+            );
         }
         match names.is_empty() {
             true => String::new(),
@@ -324,14 +376,20 @@ impl Grouping {
 
     /// The error for a sum that no longer fits its type.
     pub fn overflow(&self, measure: usize) -> PgError {
-        let why = format!("the sum of \"{}\" in counter \"{}\" would be out of range", self.measure_name(measure), self.counter);
+        let why = format!(
+            "the sum of \"{}\" in counter \"{}\" would be out of range",
+            self.measure_name(measure),
+            self.counter
+        );
         self.named_in(SqlState::NUMERIC_VALUE_OUT_OF_RANGE.error(why))
     }
 
     /// The error for the `key` of a group that has another value.
     pub fn damaged(&self, key: &[u8]) -> PgError {
         let (key, name) = (key.escape_ascii(), &self.counter);
-        let why = format!("the key {key} of counter \"{name}\" holds no group: run `isotherm table check {name} --repair`");
+        let why = format!(
+            "the key {key} of counter \"{name}\" holds no group: run `isotherm table check {name} --repair`"
+        );
         self.named_in(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE.error(why))
     }
 }

@@ -111,10 +111,17 @@ impl KeyPattern {
         let mut with_part = (0..self.segments.len()).filter(|at| self.segments[*at].part.is_some());
         let last = with_part.nth(shared.saturating_sub(1)).unwrap_or(0);
         let mut segments = self.segments[..=last].to_vec();
-        let start = if shared == 0 { segments.pop().unwrap_or_default().literal } else { String::new() };
+        let start =
+            if shared == 0 { segments.pop().unwrap_or_default().literal } else { String::new() };
         let literals = format!("{start}{GROUPS_MARK}{name}");
-        segments.extend(literals.split('/').map(|own| KeySegment { literal: own.to_owned(), part: None }));
-        segments.extend(others.iter().map(|own| KeySegment { literal: String::new(), part: Some((*own).to_owned()) }));
+        segments.extend(
+            literals.split('/').map(|own| KeySegment { literal: own.to_owned(), part: None }),
+        );
+        segments.extend(
+            others
+                .iter()
+                .map(|own| KeySegment { literal: String::new(), part: Some((*own).to_owned()) }),
+        );
         Self { segments }
     }
 

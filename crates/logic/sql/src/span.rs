@@ -40,7 +40,8 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub fn of(table: &Ident, namespace: &[u8], tables: &Tables) -> Result<Self> {
-        let Some(declared) = tables.readable(&table.value).and_then(|own| own.within(namespace)) else {
+        let Some(declared) = tables.readable(&table.value).and_then(|own| own.within(namespace))
+        else {
             return Self::of_prefix(prefix_of(table), namespace);
         };
         let keys = Self::of_prefix(declared.key().prefix(), namespace)?;

@@ -17,8 +17,8 @@ use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::value::Value;
-use isotherm_types::{KeyRange, Timestamp};
 use isotherm_types::limits::{SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX};
+use isotherm_types::{KeyRange, Timestamp};
 use sqlparser::ast::Query;
 
 /// A parsed statement.

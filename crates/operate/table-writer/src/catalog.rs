@@ -25,7 +25,9 @@ pub type Edits = BTreeMap<String, Option<Declaration>>;
 
 /// The error for work that another statement has continued or taken back.
 pub(crate) fn taken_over(name: &str) -> DefineError {
-    let why = format!("another statement has changed {name} meanwhile: repeat this one if it is still needed");
+    let why = format!(
+        "another statement has changed {name} meanwhile: repeat this one if it is still needed"
+    );
     SqlState::SERIALIZATION_FAILURE.error(why).into()
 }
 
@@ -61,7 +63,11 @@ impl TableWriter {
                 return Ok(());
             }
             let changes = texts(edits)?;
-            declared.extend(changes.iter().map(|(name, text)| (format!("{}{name}", Table::SETTING), text.clone())));
+            declared.extend(
+                changes
+                    .iter()
+                    .map(|(name, text)| (format!("{}{name}", Table::SETTING), text.clone())),
+            );
             Tables::of_settings(&declared).check_counters()?;
             match self.client.admin().change_tables(tables.digest(), changes).await {
                 Err(error) if error.is_outdated() => {}

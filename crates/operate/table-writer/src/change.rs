@@ -115,7 +115,9 @@ impl Refusal {
             (Self::OverLimit(limit), change) => {
                 let error = SqlState::CHECK_VIOLATION.error(&limit.message);
                 let error = error.with(ErrorField::Constraint, &limit.counter);
-                change.into_iter().fold(error, |all, (own, _)| all.with(ErrorField::Table, own.name()))
+                change
+                    .into_iter()
+                    .fold(error, |all, (own, _)| all.with(ErrorField::Table, own.name()))
             }
             (Self::Invalid(_, error), _) => error.clone(),
             (Self::DeclarationsChanged, _) => conflict("a concurrent change of the tables"),
@@ -125,7 +127,8 @@ impl Refusal {
 }
 
 fn duplicate(table: &Table, change: &RowChange) -> PgError {
-    let (row, name) = (table.decode_lossy(&change.key, b"{}", ValueKind::String), table.primary_key_name());
+    let (row, name) =
+        (table.decode_lossy(&change.key, b"{}", ValueKind::String), table.primary_key_name());
     let (mut names, mut values) = (Vec::new(), Vec::new());
     for at in table.primary_key() {
         let column = &table.declaration().columns[*at];

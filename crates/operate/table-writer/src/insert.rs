@@ -47,7 +47,12 @@ struct Pending<'t> {
 
 type Outcomes = Vec<(usize, Outcome)>;
 
-fn lower<'t>(tables: &'t Tables, table: &Table, position: usize, new: NewRow) -> Result<Pending<'t>, Refusal> {
+fn lower<'t>(
+    tables: &'t Tables,
+    table: &Table,
+    position: usize,
+    new: NewRow,
+) -> Result<Pending<'t>, Refusal> {
     let NewRow { key, value, row } = new;
     let bytes = 2 * key.len() + value.len();
     let write = RowWrite::Put(Stored { value, kind: ValueKind::String, expires_at: None });
@@ -61,7 +66,9 @@ fn next_bundles<'t>(waiting: &mut Vec<Pending<'t>>) -> Vec<Vec<Pending<'t>>> {
     let mut of_group = HashMap::<Key, (usize, usize)>::new();
     let mut keys = HashSet::with_capacity(waiting.len());
     for row in take(waiting) {
-        let is_due = bundles.len() < WINDOW_BUNDLES_MAX && bytes < WINDOW_BYTES_MAX && keys.insert(row.key.clone());
+        let is_due = bundles.len() < WINDOW_BUNDLES_MAX
+            && bytes < WINDOW_BYTES_MAX
+            && keys.insert(row.key.clone());
         let mut alone = (bundles.len(), 0);
         let (at, bundle_bytes) = match row.lowering.first_group().filter(|_| is_due) {
             Some(group) => of_group.entry(group.clone()).or_insert(alone),
@@ -130,7 +137,12 @@ impl TableWriter {
         })
     }
 
-    async fn insert_bundles(&self, tables: &Tables, bundles: Vec<Vec<Pending<'_>>>, outcomes: &mut Outcomes) {
+    async fn insert_bundles(
+        &self,
+        tables: &Tables,
+        bundles: Vec<Vec<Pending<'_>>>,
+        outcomes: &mut Outcomes,
+    ) {
         let mut copies = HashSet::new();
         for row in bundles.iter().flatten() {
             copies.extend(row.lowering.needed_copies());
@@ -141,7 +153,8 @@ impl TableWriter {
         let (mut sent, mut transactions, mut unsettled) = (Vec::new(), Vec::new(), Vec::new());
         for bundle in bundles {
             // The sum of rows with both signs can fit although one of them does not.
-            let needs_order = bundle.len() > 1 && bundle.iter().any(|row| row.lowering.takes_back());
+            let needs_order =
+                bundle.len() > 1 && bundle.iter().any(|row| row.lowering.takes_back());
             match actions(&bundle, &known) {
                 Ok(actions) if !needs_order => {
                     transactions.push((actions, options(tables)));
@@ -179,7 +192,11 @@ impl TableWriter {
         let (mut outcomes, mut failures) = (Outcomes::new(), 0);
         while !rows.is_empty() {
             let lowerings = Vec::from_iter(rows.iter().map(|row| &row.lowering));
-            let read = if failures < ATTEMPTS_MAX { self.snapshot(&lowerings).await } else { Err(contended()) };
+            let read = if failures < ATTEMPTS_MAX {
+                self.snapshot(&lowerings).await
+            } else {
+                Err(contended())
+            };
             let known = match read {
                 Ok(known) => known,
                 Err(error) => {
@@ -209,7 +226,11 @@ impl TableWriter {
 
 /// Takes the first `rows` that fit `snapshot` one after another, and refuses those before them. A row that fails only behind
 /// others stays, because those are not stored yet.
-fn take_fitting<'t>(rows: &mut Vec<Pending<'t>>, mut snapshot: Snapshot, outcomes: &mut Outcomes) -> Vec<Pending<'t>> {
+fn take_fitting<'t>(
+    rows: &mut Vec<Pending<'t>>,
+    mut snapshot: Snapshot,
+    outcomes: &mut Outcomes,
+) -> Vec<Pending<'t>> {
     let (mut fitting, mut all) = (Vec::new(), take(rows).into_iter());
     for row in all.by_ref() {
         match row.lowering.try_on(&mut snapshot) {

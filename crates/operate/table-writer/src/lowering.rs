@@ -112,11 +112,19 @@ impl Group<'_> {
     }
 
     /// Why the `measure` of its `tally` cannot be added to the `totals` of the group.
-    fn refusal(&self, tally: &Tally, totals: &[Total], measure: usize, reason: GuardReason) -> Refusal {
+    fn refusal(
+        &self,
+        tally: &Tally,
+        totals: &[Total],
+        measure: usize,
+        reason: GuardReason,
+    ) -> Refusal {
         let (addend, sum) = (&tally.0[measure], totals[measure].sum);
         let (word, bound, left) = match (reason, addend.min, addend.max) {
             (GuardReason::AboveMax, _, Some(max)) => ("of", max, max.saturating_sub(sum)),
-            (GuardReason::BelowMin, Some(min), _) => ("above the minimum of", min, sum.saturating_sub(min)),
+            (GuardReason::BelowMin, Some(min), _) => {
+                ("above the minimum of", min, sum.saturating_sub(min))
+            }
             _ => return self.overflow(measure),
         };
         let text = |units: i128| decimal_text(units, addend.scale.unwrap_or(0));
@@ -151,7 +159,8 @@ impl<'t> Lowering<'t> {
             let groupings = tables.groupings(&change.table);
             let old = change.old.as_ref().map(|old| (&old.value, old.kind, false));
             let new = change.new.as_ref().map(|(value, kind)| (value, *kind, true));
-            for (value, kind, adds) in old.into_iter().chain(new).filter(|_| !groupings.is_empty()) {
+            for (value, kind, adds) in old.into_iter().chain(new).filter(|_| !groupings.is_empty())
+            {
                 let row = table.decode_lossy(&change.key, value, kind);
                 all.count(groupings, table, &row, adds, position)?;
             }
@@ -175,7 +184,12 @@ impl<'t> Lowering<'t> {
     }
 
     /// The insert of one `row`, which `step` writes.
-    pub fn of_insert(tables: &'t Tables, table: &Table, row: &[Value], step: RowStep) -> Result<Self, Refusal> {
+    pub fn of_insert(
+        tables: &'t Tables,
+        table: &Table,
+        row: &[Value],
+        step: RowStep,
+    ) -> Result<Self, Refusal> {
         let mut one = Self::default();
         one.count(tables.groupings(table.name()), table, row, true, step.position)?;
         one.rows = vec![step];
@@ -268,7 +282,9 @@ impl<'t> Lowering<'t> {
     fn totals_of_copy(&self, form: &Tally, key: &Key, known: &Snapshot) -> Option<Vec<Total>> {
         let totals = known.totals(form, key)?;
         match self.groups.binary_search_by(|group| group.order().cmp(&(usize::MAX, key))) {
-            Ok(at) => totals.iter().zip(&self.groups[at].by).map(|(old, by)| old.plus(*by)).collect(),
+            Ok(at) => {
+                totals.iter().zip(&self.groups[at].by).map(|(old, by)| old.plus(*by)).collect()
+            }
             Err(_) => Some(totals),
         }
     }
@@ -296,7 +312,8 @@ impl<'t> Lowering<'t> {
     /// The operations, which fail unless the needed copies are as `known`. It is refused only by what `known` says.
     pub fn actions(&self, known: &Snapshot) -> Result<Vec<Action>, Refusal> {
         let mut actions = Vec::with_capacity(2 * (self.groups.len() + self.rows.len()));
-        let (early, late) = if self.guards_group { (&self.rows[..], &[][..]) } else { (&[][..], &self.rows[..]) };
+        let (early, late) =
+            if self.guards_group { (&self.rows[..], &[][..]) } else { (&[][..], &self.rows[..]) };
         early.iter().for_each(|row| row.push_actions(&mut actions));
         let (counters, copies) =
             self.groups.split_at(self.groups.partition_point(|group| !group.grouping.is_copy));
@@ -328,7 +345,8 @@ impl<'t> Lowering<'t> {
     /// Applies it to a `snapshot` that has all its keys, or tells why it fails there. Rows come before bounds, so a duplicate is
     /// reported as one also at the limit.
     pub fn try_on(&self, snapshot: &mut Snapshot) -> Result<(), Refusal> {
-        let has_changed = |row: &&RowStep| snapshot.written_at.get(&row.key).copied() != row.written_at;
+        let has_changed =
+            |row: &&RowStep| snapshot.written_at.get(&row.key).copied() != row.written_at;
         if let Some(row) = self.rows.iter().find(has_changed) {
             return Err(row.refusal());
         }
@@ -340,7 +358,9 @@ impl<'t> Lowering<'t> {
             };
             match tally.tried_on(totals.clone()) {
                 Ok(after) => values.push((&group.key, tally.value(&after))),
-                Err((measure, reason)) => return Err(group.refusal(&tally, &totals, measure, reason)),
+                Err((measure, reason)) => {
+                    return Err(group.refusal(&tally, &totals, measure, reason));
+                }
             }
         }
         for (key, value) in values {

@@ -50,7 +50,13 @@ fn bytes_of(key: &Key, by: &[Total]) -> usize {
 }
 
 impl<'t> Differences<'t> {
-    fn add(&mut self, grouping: &'t Grouping, key: Key, by: &[Total], is_malformed: bool) -> Result<(), PgError> {
+    fn add(
+        &mut self,
+        grouping: &'t Grouping,
+        key: Key,
+        by: &[Total],
+        is_malformed: bool,
+    ) -> Result<(), PgError> {
         if key < self.from || self.until.as_ref().is_some_and(|until| key >= *until) {
             return Ok(());
         }
@@ -72,14 +78,22 @@ impl<'t> Differences<'t> {
     }
 
     /// Takes a stored row, which may belong to the `table` of the `grouping`, be one of its groups, or neither.
-    fn visit(&mut self, (table, grouping): (&Table, &'t Grouping), key: &Key, row: &Entry) -> Result<(), PgError> {
+    fn visit(
+        &mut self,
+        (table, grouping): (&Table, &'t Grouping),
+        key: &Key,
+        row: &Entry,
+    ) -> Result<(), PgError> {
         let about = |error: PgError| {
             let detail = format!("The row has the key {}.", key.escape_ascii());
             error.with(ErrorField::Detail, detail).with(ErrorField::Table, table.name())
         };
         if table.has_key(key) {
             if row.expires_at.is_some() {
-                let why = format!("a row of {} has a time to live, which a counter cannot follow: remove it with `isotherm persist`", table.name());
+                let why = format!(
+                    "a row of {} has a time to live, which a counter cannot follow: remove it with `isotherm persist`",
+                    table.name()
+                );
                 return Err(about(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE.error(why)));
             }
             let row = table.decode_lossy(key, &row.value, row.kind);
@@ -110,13 +124,23 @@ impl<'t> Differences<'t> {
 
 /// What becomes of the differences.
 enum Use<'a> {
-    Report { found: &'a mut WrongGroups, shown_max: usize },
+    Report {
+        found: &'a mut WrongGroups,
+        shown_max: usize,
+    },
     /// `in_parts`: nothing depends on the groups yet, so a part of a difference may be added before the rest is known.
-    Add { counter: &'a str, builder: u64, in_parts: bool, tables: Tables, added: &'a mut u64 },
+    Add {
+        counter: &'a str,
+        builder: u64,
+        in_parts: bool,
+        tables: Tables,
+        added: &'a mut u64,
+    },
 }
 
 fn describe(key: &Key, Difference { grouping, by, is_malformed }: &Difference<'_>) -> String {
-    let lacks = grouping.tally(by).0.into_iter().enumerate().filter(|(_, own)| own.by != Total::default());
+    let lacks =
+        grouping.tally(by).0.into_iter().enumerate().filter(|(_, own)| own.by != Total::default());
     let lacks = lacks.map(|(measure, own)| {
         let amount = decimal_text(own.by.sum, own.scale.unwrap_or(0));
         format!("{} lacks {amount}", grouping.measure_name(measure))
@@ -128,14 +152,19 @@ fn describe(key: &Key, Difference { grouping, by, is_malformed }: &Difference<'_
 /// The spans with the rows and the groups of these groupings.
 fn spans(counted: &Table, groupings: &[(&Table, &Grouping)]) -> Vec<KeyRange> {
     let tables = groupings.iter().map(|(table, _)| *table).chain([counted]);
-    let mut prefixes = Vec::from_iter(BTreeSet::from_iter(tables.map(|table| table.key().prefix())));
+    let mut prefixes =
+        Vec::from_iter(BTreeSet::from_iter(tables.map(|table| table.key().prefix())));
     prefixes.dedup_by(|later, first| later.starts_with(first));
     prefixes.iter().map(|prefix| KeyRange::prefix(prefix)).collect()
 }
 
 impl TableWriter {
     /// Compares the counter, and the copies of its bounds, with the rows as of now.
-    pub async fn wrong_groups(&self, name: &str, shown_max: usize) -> Result<WrongGroups, DefineError> {
+    pub async fn wrong_groups(
+        &self,
+        name: &str,
+        shown_max: usize,
+    ) -> Result<WrongGroups, DefineError> {
         let tables = self.tables().await?;
         let (counted, counter) = tables.counter(name).ok_or_else(|| Counter::undefined(name))?;
         let at = self.client.timestamp().await?;
@@ -143,7 +172,8 @@ impl TableWriter {
         if self.tables().await?.counter(name).is_none_or(|(_, now)| now != counter) {
             return Err(taken_over(name));
         }
-        let groupings = Vec::from_iter(tables.groupings_of_counter(name).filter(|(_, own)| own.is_in_force));
+        let groupings =
+            Vec::from_iter(tables.groupings_of_counter(name).filter(|(_, own)| own.is_in_force));
         let mut found = WrongGroups::default();
         self.compare(counted, &groupings, at, Use::Report { found: &mut found, shown_max }).await?;
         Ok(found)
@@ -174,7 +204,13 @@ impl TableWriter {
         let (mut groupings, mut added) = (Vec::from_iter(tables.groupings_of_counter(name)), 0);
         groupings.retain(|(_, own)| repairs || !own.is_in_force);
         let in_parts = groupings.iter().all(|(_, own)| !own.is_in_force);
-        let adding = Use::Add { counter: name, builder, in_parts, tables: tables.clone(), added: &mut added };
+        let adding = Use::Add {
+            counter: name,
+            builder,
+            in_parts,
+            tables: tables.clone(),
+            added: &mut added,
+        };
         let at = self.client.timestamp().await?;
         self.compare(counted, &groupings, at, adding).await?;
         let built_at = self.client.timestamp().await?;
@@ -212,7 +248,12 @@ impl TableWriter {
         let mut differences = Differences::default();
         loop {
             for span in spans(counted, groupings) {
-                let options = ScanOptions { span, at: Some(at), page_bytes_max: PAGE_BYTES, ..ScanOptions::default() };
+                let options = ScanOptions {
+                    span,
+                    at: Some(at),
+                    page_bytes_max: PAGE_BYTES,
+                    ..ScanOptions::default()
+                };
                 let mut scan = self.client.scan(options);
                 while let Some(page) = scan.next_entries().await? {
                     for (key, row) in &page.entries {
@@ -220,7 +261,9 @@ impl TableWriter {
                     }
                     while differences.bytes > DIFFERENCES_BYTES_MAX {
                         match purpose {
-                            Use::Add { in_parts: true, .. } => self.pass_on(&mut differences, &mut purpose).await?,
+                            Use::Add { in_parts: true, .. } => {
+                                self.pass_on(&mut differences, &mut purpose).await?
+                            }
                             _ => differences.narrow(),
                         }
                     }
@@ -232,7 +275,11 @@ impl TableWriter {
         }
     }
 
-    async fn pass_on(&self, differences: &mut Differences<'_>, purpose: &mut Use<'_>) -> Result<(), DefineError> {
+    async fn pass_on(
+        &self,
+        differences: &mut Differences<'_>,
+        purpose: &mut Use<'_>,
+    ) -> Result<(), DefineError> {
         let all = Vec::from_iter(take(&mut differences.by_key));
         differences.bytes = 0;
         match purpose {
@@ -263,7 +310,10 @@ impl TableWriter {
             let mut actions = Vec::with_capacity(groups.len());
             for (key, own) in groups {
                 actions.extend(replaced.contains(key).then(|| Action::delete(key.clone())));
-                actions.push(Action::value_op(key.clone(), ValueOp::Tally(own.grouping.tally(&own.by))));
+                actions.push(Action::value_op(
+                    key.clone(),
+                    ValueOp::Tally(own.grouping.tally(&own.by)),
+                ));
             }
             let key = match self.send(tables, actions).await? {
                 Sent::Committed(_) => return Ok(()),
@@ -273,14 +323,21 @@ impl TableWriter {
                 }
                 Sent::Failed(key) => key,
             };
-            let Some((_, own)) = groups.iter().find(|(own, _)| *own == key) else { return Err(taken_over(counter)) };
+            let Some((_, own)) = groups.iter().find(|(own, _)| *own == key) else {
+                return Err(taken_over(counter));
+            };
             // No writer can change a value that is no group, so it is still what the snapshot has counted as nothing.
-            let (tally, row) = (own.grouping.tally(&own.by), self.client.get_entry(key.clone(), None).await?);
+            let (tally, row) =
+                (own.grouping.tally(&own.by), self.client.get_entry(key.clone(), None).await?);
             let is_string = row.as_ref().is_none_or(|row| row.kind == ValueKind::String);
             let totals = tally.totals(row.as_ref().map(|row| &row.value[..])).filter(|_| is_string);
             if totals.is_some() || !replaced.insert(key) {
-                let failure = tally.tried_on(totals.unwrap_or_else(|| vec![Total::default(); own.by.len()]));
-                return Err(own.grouping.overflow(failure.err().map_or(0, |(measure, _)| measure)).into());
+                let failure =
+                    tally.tried_on(totals.unwrap_or_else(|| vec![Total::default(); own.by.len()]));
+                return Err(own
+                    .grouping
+                    .overflow(failure.err().map_or(0, |(measure, _)| measure))
+                    .into());
             }
         }
     }

@@ -18,8 +18,14 @@ impl TableWriter {
     pub async fn delete_rows(&self, name: &str, span: &KeyRange) -> Result<u64, DefineError> {
         let mut tables = self.tables().await?;
         let table = tables.writable(name)?.clone();
-        let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else { return Ok(0) };
-        let mut scan = self.client.scan(ScanOptions { span, page_bytes_max: PAGE_BYTES, ..ScanOptions::default() });
+        let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else {
+            return Ok(0);
+        };
+        let mut scan = self.client.scan(ScanOptions {
+            span,
+            page_bytes_max: PAGE_BYTES,
+            ..ScanOptions::default()
+        });
         let mut deleted = 0;
         while let Some(mut page) = scan.next_entries().await? {
             page.entries.retain(|(key, _)| table.has_key(key));
@@ -30,21 +36,32 @@ impl TableWriter {
         Ok(deleted)
     }
 
-    async fn delete_part(&self, tables: &mut Tables, table: &Table, rows: Vec<(Key, Entry)>) -> Result<u64, DefineError> {
+    async fn delete_part(
+        &self,
+        tables: &mut Tables,
+        table: &Table,
+        rows: Vec<(Key, Entry)>,
+    ) -> Result<u64, DefineError> {
         let name = Arc::<str>::from(table.name());
         let (mut parts, mut deleted, mut failures) = (vec![rows], 0, 0);
         while let Some(rows) = parts.pop() {
             let mut commit = Commit { ignores_bounds: true, ..Commit::default() };
             for (key, row) in &rows {
                 let old = Some(row.clone().into());
-                commit.changes.push(RowChange { table: name.clone(), key: key.clone(), old, new: None });
+                commit.changes.push(RowChange {
+                    table: name.clone(),
+                    key: key.clone(),
+                    old,
+                    new: None,
+                });
             }
             match self.commit(tables, &commit).await? {
                 Ok(_) => (deleted, failures) = (deleted + rows.len() as u64, 0),
                 Err(_) if failures >= ATTEMPTS_MAX => return Err(contended().into()),
                 Err(Refusal::DeclarationsChanged) => {
                     *tables = self.tables().await?;
-                    if tables.get(&name).is_none_or(|now| now.key().shape() != table.key().shape()) {
+                    if tables.get(&name).is_none_or(|now| now.key().shape() != table.key().shape())
+                    {
                         return Err(taken_over(&name));
                     }
                     failures += 1;
@@ -65,7 +82,8 @@ impl TableWriter {
 
     async fn read_again(&self, rows: Vec<(Key, Entry)>) -> Result<Vec<(Key, Entry)>, DefineError> {
         let keys = Vec::from_iter(rows.into_iter().map(|(key, _)| key));
-        let (mut reader, mut current) = (self.client.read_rows(keys.clone(), None, None), Vec::new());
+        let (mut reader, mut current) =
+            (self.client.read_rows(keys.clone(), None, None), Vec::new());
         for key in keys {
             current.extend(reader.next().await?.flatten().map(|row| (key, row)));
         }
@@ -82,14 +100,20 @@ impl TableWriter {
         let mut tables = self.tables().await?;
         // With their values, because those bound what a part replaces.
         let span = KeyRange::prefix(prefix);
-        let mut scan = self.client.scan(ScanOptions { span, page_bytes_max: PAGE_BYTES, ..ScanOptions::default() });
+        let mut scan = self.client.scan(ScanOptions {
+            span,
+            page_bytes_max: PAGE_BYTES,
+            ..ScanOptions::default()
+        });
         while let Some(page) = scan.next_page().await? {
             loop {
                 let mut actions = Vec::new();
                 for (key, _) in &page.rows {
                     actions.extend(is_abandoned(&tables, key).then(|| Action::delete(key.clone())));
                 }
-                if actions.is_empty() || !matches!(self.send(&tables, actions).await?, Sent::Outdated) {
+                if actions.is_empty()
+                    || !matches!(self.send(&tables, actions).await?, Sent::Outdated)
+                {
                     break;
                 }
                 tables = self.tables().await?;

@@ -49,10 +49,12 @@ impl TableWriter {
         let tables = self.tables().await?;
         let all = Vec::from_iter(tables.iter());
         for table in all {
-            if matches!(table.declaration().state, TableState::Validating { statement: own, .. } if own == statement) {
+            if matches!(table.declaration().state, TableState::Validating { statement: own, .. } if own == statement)
+            {
                 self.validate(table).await?;
             }
-            let unbuilt = Vec::from_iter(counters_of(table, statement).filter(|own| own.needs_build()));
+            let unbuilt =
+                Vec::from_iter(counters_of(table, statement).filter(|own| own.needs_build()));
             for counter in unbuilt {
                 self.build_or_take_back(&counter.name, statement).await?;
             }
@@ -69,14 +71,18 @@ impl TableWriter {
                 Some(now) if now.state == *state => now.clone(),
                 // Another call has come to the same result.
                 _ if misfit.is_some() => return Ok(Edits::new()),
-                Some(now) if (&now.columns, &now.checks) == (&table.declaration().columns, &table.declaration().checks) => {
+                Some(now)
+                    if (&now.columns, &now.checks)
+                        == (&table.declaration().columns, &table.declaration().checks) =>
+                {
                     return Ok(Edits::new());
                 }
                 _ => return Err(taken_over(name)),
             };
             let new = match std::mem::replace(&mut declaration.state, TableState::Ready) {
                 TableState::Validating { before: Some(text), .. } if misfit.is_some() => {
-                    let before: Table = text.parse().map_err(|why: String| SqlState::INTERNAL_ERROR.error(why))?;
+                    let before: Table =
+                        text.parse().map_err(|why: String| SqlState::INTERNAL_ERROR.error(why))?;
                     let mut before = before.declaration().clone();
                     before.counters = declaration.counters;
                     Some(before)
@@ -91,12 +97,20 @@ impl TableWriter {
 
     async fn first_misfit(&self, table: &Table) -> Result<Option<PgError>, DefineError> {
         let span = KeyRange::prefix(&table.key().prefix());
-        let mut scan = self.client.scan(ScanOptions { span, page_bytes_max: PAGE_BYTES, ..ScanOptions::default() });
+        let mut scan = self.client.scan(ScanOptions {
+            span,
+            page_bytes_max: PAGE_BYTES,
+            ..ScanOptions::default()
+        });
         while let Some(page) = scan.next_entries().await? {
             for (key, row) in page.entries.iter().filter(|(key, _)| table.has_key(key)) {
                 if let Err(violation) = table.check(key, &row.value, row.kind) {
                     let mut error: PgError = violation.into();
-                    error.message = format!("the stored row {} does not fit, so nothing was changed: {}", key.escape_ascii(), error.message);
+                    error.message = format!(
+                        "the stored row {} does not fit, so nothing was changed: {}",
+                        key.escape_ascii(),
+                        error.message
+                    );
                     return Ok(Some(error));
                 }
             }
@@ -106,7 +120,11 @@ impl TableWriter {
 
     async fn build_or_take_back(&self, name: &str, statement: u64) -> Result<(), DefineError> {
         let error = match self.build(name, false).await {
-            Err(DefineError::Statement(error)) if error.state != SqlState::SERIALIZATION_FAILURE => error,
+            Err(DefineError::Statement(error))
+                if error.state != SqlState::SERIALIZATION_FAILURE =>
+            {
+                error
+            }
             other => return other.map(drop),
         };
         self.change_catalog(&mut |tables| {
@@ -126,7 +144,9 @@ impl TableWriter {
     async fn finish_dropping(&self, statement: u64) -> Result<(), DefineError> {
         let tables = self.tables().await?;
         let mut concerned = Vec::from_iter(tables.iter());
-        concerned.retain(|table| is_dropped_by(table, statement) || counters_of(table, statement).next().is_some());
+        concerned.retain(|table| {
+            is_dropped_by(table, statement) || counters_of(table, statement).next().is_some()
+        });
         for table in &concerned {
             let is_abandoned = |tables: &Tables, key: &[u8]| {
                 let dropped = tables.get(table.name()).filter(|now| is_dropped_by(now, statement));

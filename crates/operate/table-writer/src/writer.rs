@@ -36,7 +36,10 @@ impl Sent {
         match outcome {
             Ok(TransactOutcome::Committed { ts, .. }) => Ok(Self::Committed(ts)),
             Ok(TransactOutcome::GuardFailed(guard)) => Ok(Self::Failed(guard.key)),
-            Ok(_) => Err(ClientError::new(ErrorKind::Indeterminate, "a transaction had an unknown outcome")),
+            Ok(_) => Err(ClientError::new(
+                ErrorKind::Indeterminate,
+                "a transaction had an unknown outcome",
+            )),
             Err(error) if error.is_outdated() => Ok(Self::Outdated),
             Err(error) => Err(error),
         }
@@ -48,7 +51,8 @@ pub(crate) fn options(tables: &Tables) -> TransactOptions {
 }
 
 pub(crate) fn contended() -> ClientError {
-    let why = "other writes kept changing a counter or its bound, and nothing was written: try again";
+    let why =
+        "other writes kept changing a counter or its bound, and nothing was written: try again";
     ClientError::new(ErrorKind::Busy, why)
 }
 
@@ -68,7 +72,9 @@ impl TableWriter {
         Box::pin(async move {
             let rows = commit.changes.len();
             if rows > TABLE_WRITE_ROWS_MAX {
-                let why = format!("the write changes {rows} rows, and the limit is {TABLE_WRITE_ROWS_MAX}");
+                let why = format!(
+                    "the write changes {rows} rows, and the limit is {TABLE_WRITE_ROWS_MAX}"
+                );
                 return Err(ClientError::new(ErrorKind::TooLarge, why));
             }
             match Lowering::of_commit(tables, commit) {
@@ -104,7 +110,11 @@ impl TableWriter {
         Err(contended())
     }
 
-    pub(crate) async fn send(&self, tables: &Tables, actions: Vec<Action>) -> Result<Sent, ClientError> {
+    pub(crate) async fn send(
+        &self,
+        tables: &Tables,
+        actions: Vec<Action>,
+    ) -> Result<Sent, ClientError> {
         Sent::of(self.client.transact_with(actions, options(tables)).await)
     }
 
@@ -158,7 +168,8 @@ impl TableWriter {
             let row = rows.next().await?.flatten();
             snapshot.written_at.extend(row.as_ref().map(|row| (key.clone(), row.ts)));
             // A slice would keep its whole response alive.
-            let value = row.filter(|_| groups.contains(key)).map(|row| Bytes::copy_from_slice(&row.value));
+            let value =
+                row.filter(|_| groups.contains(key)).map(|row| Bytes::copy_from_slice(&row.value));
             if copies.contains(key) {
                 self.copies.lock().set(key, value.clone());
             }

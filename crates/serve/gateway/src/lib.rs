@@ -45,7 +45,9 @@ pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
 pub use isotherm_plan::value::{Value as SqlValue, Zones};
 pub use isotherm_sql::{Postgres, TableSearch};
-pub use isotherm_table_writer::{Commit, OldRow, OverLimit, ROWS_MAX, ReadGuard, Refusal, RowChange};
+pub use isotherm_table_writer::{
+    Commit, OldRow, OverLimit, ROWS_MAX, ReadGuard, Refusal, RowChange,
+};
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 pub use running::{Running, RunningQueries};

@@ -38,7 +38,9 @@ pub enum Inserted {
 impl UsesData for &Commit {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
         let written = self.changes.iter().map(|own| (Access::Write, KeyRange::point(&own.key)));
-        written.chain(self.guards.iter().map(|own| (Access::Read, KeyRange::point(&own.key)))).collect()
+        written
+            .chain(self.guards.iter().map(|own| (Access::Read, KeyRange::point(&own.key))))
+            .collect()
     }
 }
 
@@ -57,7 +59,9 @@ fn step_bytes(tables: &Tables, table: &str, key: &Key) -> usize {
 /// The time of day of a timestamp.
 pub(crate) fn time_of(at: Timestamp) -> Result<Time, PgError> {
     let time = Time::of_micros(at.physical_ms() as i64 * 1000);
-    time.ok_or_else(|| SqlState::DATETIME_FIELD_OVERFLOW.error("the clock of the cluster is out of range"))
+    time.ok_or_else(|| {
+        SqlState::DATETIME_FIELD_OVERFLOW.error("the clock of the cluster is out of range")
+    })
 }
 
 /// Makes rows of a table from the values of a batch.
@@ -70,11 +74,20 @@ struct RowMaker<'t> {
 }
 
 impl<'t> RowMaker<'t> {
-    fn new(tables: &'t Tables, name: &str, columns: &[String], sender: &Principal) -> Result<Self, GatewayError> {
-        let prefix = tables.readable(name).map_or(format!("{name}/").into_bytes(), |own| own.key().prefix());
+    fn new(
+        tables: &'t Tables,
+        name: &str,
+        columns: &[String],
+        sender: &Principal,
+    ) -> Result<Self, GatewayError> {
+        let prefix =
+            tables.readable(name).map_or(format!("{name}/").into_bytes(), |own| own.key().prefix());
         if !may_read_any(sender, &KeyRange::prefix(&prefix)) {
             // The same error whether or not the table exists.
-            Authorized::new(Searched(vec![KeyRange::prefix(format!("{name}/").as_bytes())]), sender)?;
+            Authorized::new(
+                Searched(vec![KeyRange::prefix(format!("{name}/").as_bytes())]),
+                sender,
+            )?;
             return Err(GatewayError::Denied(format!("you may not write the table {name}")));
         }
         let table = tables.writable(name).map_err(GatewayError::Statement)?;
@@ -82,8 +95,10 @@ impl<'t> RowMaker<'t> {
         for (place, column) in columns.iter().enumerate() {
             let error = match table.position(column).map(|at| places[at].replace(place)) {
                 Some(None) => continue,
-                Some(Some(_)) => SqlState::DUPLICATE_COLUMN.error(format!("column \"{column}\" specified more than once")),
-                None => SqlState::UNDEFINED_COLUMN.error(format!("column \"{column}\" of relation \"{name}\" does not exist")),
+                Some(Some(_)) => SqlState::DUPLICATE_COLUMN
+                    .error(format!("column \"{column}\" specified more than once")),
+                None => SqlState::UNDEFINED_COLUMN
+                    .error(format!("column \"{column}\" of relation \"{name}\" does not exist")),
             };
             return Err(GatewayError::Statement(error));
         }
@@ -128,10 +143,13 @@ impl Gateway {
         self.pacer().note_foreground();
         Authorized::new(commit, sender)?;
         let changes = commit.changes.iter().map(|own| step_bytes(tables, &own.table, &own.key));
-        let _memory = self.try_reserve(changes.sum::<usize>() + commit.guards.len() * STEP_BYTES, 0)?;
+        let _memory =
+            self.try_reserve(changes.sum::<usize>() + commit.guards.len() * STEP_BYTES, 0)?;
         let outcome = self.writer.commit(tables, commit).await?;
         // A bound that lacks its row is refused without a transaction, but after a timestamp, which has brought the declarations.
-        if matches!(outcome, Err(Refusal::OverLimit(_))) && self.tables_for_writes().await?.digest() != tables.digest() {
+        if matches!(outcome, Err(Refusal::OverLimit(_)))
+            && self.tables_for_writes().await?.digest() != tables.digest()
+        {
             return Ok(Err(Refusal::DeclarationsChanged));
         }
         Ok(outcome)
@@ -149,7 +167,8 @@ impl Gateway {
         self.pacer().note_foreground();
         Authorized::precheck(&Now, sender)?;
         let mut outcomes = Vec::from_iter(rows.iter().map(|_| None));
-        let (mut tables, mut waiting) = (self.tables_for_writes().await?, Vec::from_iter(0..rows.len()));
+        let (mut tables, mut waiting) =
+            (self.tables_for_writes().await?, Vec::from_iter(0..rows.len()));
         for _ in 0..LOWERINGS_MAX {
             let mut failure = None;
             match self.insert_by(&tables, (table, columns), &rows, &waiting, sender).await {
@@ -157,7 +176,9 @@ impl Gateway {
                 Err(error) => failure = Some(error),
             }
             // Newer declarations may take what these refuse.
-            let is_open = |own: &Option<Inserted>| matches!(own, None | Some(Inserted::Invalid(_) | Inserted::OverLimit(_)));
+            let is_open = |own: &Option<Inserted>| {
+                matches!(own, None | Some(Inserted::Invalid(_) | Inserted::OverLimit(_)))
+            };
             let is_outdated = failure.is_none() && outcomes.iter().any(Option::is_none);
             waiting.retain(|at| is_open(&outcomes[*at]));
             if waiting.is_empty() {
@@ -171,7 +192,11 @@ impl Gateway {
                 },
             }
         }
-        let unsent = || Inserted::Failed(GatewayError::busy("the table has just changed, and the row was not stored: try again"));
+        let unsent = || {
+            Inserted::Failed(GatewayError::busy(
+                "the table has just changed, and the row was not stored: try again",
+            ))
+        };
         Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unsent)).collect())
     }
 
@@ -187,7 +212,8 @@ impl Gateway {
         let maker = RowMaker::new(tables, table, columns, sender)?;
         let now = if maker.needs_time() { self.client.timestamp().await? } else { Timestamp::ZERO };
         let now = time_of(now).map_err(GatewayError::Statement)?;
-        let (mut ended, mut positions, mut made) = (Vec::new(), Vec::new(), Vec::with_capacity(waiting.len()));
+        let (mut ended, mut positions, mut made) =
+            (Vec::new(), Vec::new(), Vec::with_capacity(waiting.len()));
         let (mut memory, mut bytes) = (self.read_memory(), 0);
         for part in waiting.chunks(ROWS_AT_ONCE) {
             for at in part {
@@ -209,14 +235,21 @@ impl Gateway {
                 tokio::task::yield_now().await;
             }
         }
-        let outcomes = self.writer.insert(tables, table, made).await.into_iter().map(|outcome| match outcome {
-            Ok(Ok(at)) => Some(Inserted::Stored(at)),
-            Ok(Err(Refusal::Duplicate(_))) => Some(Inserted::Duplicate),
-            Ok(Err(Refusal::OverLimit(limit))) => Some(Inserted::OverLimit(limit)),
-            Ok(Err(Refusal::Invalid(_, error))) => Some(Inserted::Invalid(error)),
-            Ok(Err(Refusal::Changed(_) | Refusal::GuardChanged(_) | Refusal::DeclarationsChanged)) => None,
-            Err(error) => Some(Inserted::Failed(error.into())),
-        });
+        let outcomes =
+            self.writer.insert(tables, table, made).await.into_iter().map(
+                |outcome| match outcome {
+                    Ok(Ok(at)) => Some(Inserted::Stored(at)),
+                    Ok(Err(Refusal::Duplicate(_))) => Some(Inserted::Duplicate),
+                    Ok(Err(Refusal::OverLimit(limit))) => Some(Inserted::OverLimit(limit)),
+                    Ok(Err(Refusal::Invalid(_, error))) => Some(Inserted::Invalid(error)),
+                    Ok(Err(
+                        Refusal::Changed(_)
+                        | Refusal::GuardChanged(_)
+                        | Refusal::DeclarationsChanged,
+                    )) => None,
+                    Err(error) => Some(Inserted::Failed(error.into())),
+                },
+            );
         ended.extend(positions.into_iter().zip(outcomes));
         Ok(ended)
     }

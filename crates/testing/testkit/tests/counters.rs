@@ -4,7 +4,9 @@ use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::Operator;
 use crate::common::sql_answer::{answer, shown};
 use futures::future::join_all;
-use isotherm_client::{Action, Client, Insert, RowOutcome, ScanOptions, Sql, SqlValue, TransactOptions, Write};
+use isotherm_client::{
+    Action, Client, Insert, RowOutcome, ScanOptions, Sql, SqlValue, TransactOptions, Write,
+};
 use isotherm_schema::Tables;
 use isotherm_testkit::{ClusterOptions, isotherm_binary};
 use isotherm_types::KeyRange;
@@ -22,12 +24,18 @@ async fn run(client: &Client, sql: &str) -> u64 {
 }
 
 async fn assert_fails(client: &Client, sql: &str, state: &str, words: &str) {
-    let error = client.execute_sql(sql).await.err().unwrap_or_else(|| panic!("{sql} has succeeded"));
-    assert!(error.sqlstate() == Some(state) && error.message.contains(words), "{sql}: {:?} {error}", error.sqlstate());
+    let error =
+        client.execute_sql(sql).await.err().unwrap_or_else(|| panic!("{sql} has succeeded"));
+    assert!(
+        error.sqlstate() == Some(state) && error.message.contains(words),
+        "{sql}: {:?} {error}",
+        error.sqlstate()
+    );
 }
 
 async fn keys(client: &Client, prefix: &str) -> Vec<String> {
-    let scan = client.scan(ScanOptions { span: KeyRange::prefix(prefix.as_bytes()), ..ScanOptions::default() });
+    let scan = client
+        .scan(ScanOptions { span: KeyRange::prefix(prefix.as_bytes()), ..ScanOptions::default() });
     let rows = scan.collect().await.unwrap();
     rows.iter().map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect()
 }
@@ -36,12 +44,20 @@ async fn keys(client: &Client, prefix: &str) -> Vec<String> {
 async fn insert(client: &Client, customer: &str, events: &[(&str, i64)]) -> Vec<String> {
     let mut batch = Insert::new("events", ["customer", "month", "id", "feature", "units"]);
     for (id, units) in events {
-        batch = batch.row([SqlValue::from(customer), "03".into(), (*id).into(), "search".into(), (*units).into()]);
+        batch = batch.row([
+            SqlValue::from(customer),
+            "03".into(),
+            (*id).into(),
+            "search".into(),
+            (*units).into(),
+        ]);
     }
     let word = |outcome| match outcome {
         RowOutcome::Stored { .. } => "stored".to_owned(),
         RowOutcome::Duplicate => "duplicate".to_owned(),
-        RowOutcome::OverLimit { remaining, .. } => remaining.map_or("no quota".to_owned(), |own| own + " remain"),
+        RowOutcome::OverLimit { remaining, .. } => {
+            remaining.map_or("no quota".to_owned(), |own| own + " remain")
+        }
         other => format!("{other:?}"),
     };
     client.insert(batch).await.unwrap().into_iter().map(word).collect()
@@ -60,19 +76,26 @@ async fn assert_used_is_right(client: &Client) {
 async fn quota_holds_at_once_and_says_what_remains(client: &Client) {
     assert_eq!(insert(client, "acme", &[("a", 1)]).await, ["no quota"]);
     run(client, "INSERT INTO quotas VALUES ('acme', 'search', 100)").await;
-    let outcomes = insert(client, "acme", &[("a", 70), ("b", 40), ("a", 1), ("c", 30), ("d", 1)]).await;
+    let outcomes =
+        insert(client, "acme", &[("a", 70), ("b", 40), ("a", 1), ("c", 30), ("d", 1)]).await;
     assert_eq!(outcomes, ["stored", "30 remain", "duplicate", "stored", "0 remain"]);
     let event = |id: &str| format!("INSERT INTO events VALUES ('acme', '03', '{id}', 'search', 5)");
     assert_fails(client, &event("a"), "23505", "events_pkey").await;
     assert_fails(client, &event("e"), "23514", "0 of 100 remain").await;
     run(client, "UPDATE quotas SET units = 20").await;
-    assert_eq!(run(client, "UPDATE events SET units = units - 10 WHERE customer = 'acme'").await, 2);
+    assert_eq!(
+        run(client, "UPDATE events SET units = units - 10 WHERE customer = 'acme'").await,
+        2
+    );
     assert_fails(client, "UPDATE events SET units = units + 1", "23514", "0 of 20 remain").await;
     run(client, "UPDATE quotas SET units = NULL").await;
     run(client, &event("e")).await;
     let huge = format!("UPDATE events SET units = {} WHERE id = 'e'", i64::MAX);
     assert_fails(client, &huge, "22003", "out of range").await;
-    assert_eq!(answer(client, "SELECT * FROM used WHERE customer = 'acme'").await, "acme 03 search 3 85");
+    assert_eq!(
+        answer(client, "SELECT * FROM used WHERE customer = 'acme'").await,
+        "acme 03 search 3 85"
+    );
 
     assert!(client.put("events/acme/03/x", r#"{"units":1}"#).await.is_err());
     assert!(client.put("quotas/acme/search", r#"{"units":1}"#).await.is_err());
@@ -104,9 +127,11 @@ async fn writers_in_several_ranges_fill_a_quota_exactly(client: &Client) {
 }
 
 async fn statement_of_ten_thousand_rows_is_atomic(client: &Client) {
-    let rows = |count: usize| format!(
-        "INSERT INTO events SELECT 'c' || (n % 2), n::text, md5, 'search', 1, 0.25 FROM generate_series(1, {count}) AS s(n), (SELECT '0123456789abcdef0123456789abcdef' AS md5) AS id"
-    );
+    let rows = |count: usize| {
+        format!(
+            "INSERT INTO events SELECT 'c' || (n % 2), n::text, md5, 'search', 1, 0.25 FROM generate_series(1, {count}) AS s(n), (SELECT '0123456789abcdef0123456789abcdef' AS md5) AS id"
+        )
+    };
     run(client, "INSERT INTO quotas VALUES ('c0', 'search', 1), ('c1', 'search', 1)").await;
     run(client, "INSERT INTO events VALUES ('c1', '9999', 'first', 'search', 1)").await;
     assert_fails(client, &rows(10_000), "23514", "(c1, 9999, search)").await;
@@ -140,7 +165,11 @@ async fn interrupted_statements_are_completed_beside_writers(client: &Client) {
     let writing = async {
         for n in 0.. {
             let feature = ["NULL", "''", "'%null'"][n % 3];
-            run(client, &format!("INSERT INTO events VALUES ('d', '03', '{n}', {feature}, -1, {n}.5)")).await;
+            run(
+                client,
+                &format!("INSERT INTO events VALUES ('d', '03', '{n}', {feature}, -1, {n}.5)"),
+            )
+            .await;
         }
     };
     tokio::select! { () = statements => {}, () = writing => {} }
@@ -160,7 +189,11 @@ async fn wrong_group_is_found_and_repaired(operator: &Operated, client: &Client)
     ];
     client.transact_with(damage, TransactOptions::default().lowered_by(digest)).await.unwrap();
     let found = operator.run("table check used -o json");
-    assert_eq!((found.code == 0, &found.json()["counters"][0]["wrong_groups"]), (false, &3.into()), "{found:?}");
+    assert_eq!(
+        (found.code == 0, &found.json()["counters"][0]["wrong_groups"]),
+        (false, &3.into()),
+        "{found:?}"
+    );
     operator.ok("table check used --repair");
     operator.ok("table check events");
     assert_used_is_right(client).await;
@@ -192,7 +225,8 @@ async fn statements_that_do_not_fit_old_rows_are_taken_back(client: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 async fn counters_equal_their_rows_and_keep_their_bounds() {
     let env = [("ISOTHERM_MEMORY_BYTES".to_owned(), (512 << 20).to_string())].into();
-    let operator = Operated::start_empty(ClusterOptions { ranges: 1, env, ..ClusterOptions::default() }).await;
+    let operator =
+        Operated::start_empty(ClusterOptions { ranges: 1, env, ..ClusterOptions::default() }).await;
     operator.eventually_ok("upgrade finalize");
     let client = &crate::common::client(&operator.cluster);
     for statement in DECLARATIONS {
@@ -211,7 +245,8 @@ async fn counters_equal_their_rows_and_keep_their_bounds() {
 #[tokio::test(flavor = "multi_thread")]
 async fn user_of_one_customer_meets_its_quota_and_cannot_change_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (root, _cluster) = Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
     root.finalize();
     root.ok("cert create-client ann --write events/acme/ --ca ca --out ann");
     let (all, ann) = (&root.client(), &root.acting_as("ann").client());

@@ -445,7 +445,8 @@ fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> 
     let mut why = format!("{summary}; {how} {}", show(&key));
     // Each such cut takes a while, so a range that outgrows them is halved instead.
     let has_time = range.live_bytes() <= round.settings.split_bytes.saturating_mul(2);
-    let beside = split_keys::beside_shared_prefix(span, &key, &round.view.shared_prefixes).filter(|_| has_time);
+    let beside = split_keys::beside_shared_prefix(span, &key, &round.view.shared_prefixes)
+        .filter(|_| has_time);
     if beside.is_some() {
         why += ", but that would part rows from their counter";
     }

@@ -141,11 +141,18 @@ pub(crate) fn median(span: &KeyRange, sample: &[KeySample]) -> Option<Key> {
 
 /// A boundary beside the shortest of the `shared` prefixes that `key` would divide. `None` if it divides none, or only those in
 /// which all of `span` lies.
-pub(crate) fn beside_shared_prefix(span: &KeyRange, key: &Key, shared: &[SharedPrefix]) -> Option<Key> {
+pub(crate) fn beside_shared_prefix(
+    span: &KeyRange,
+    key: &Key,
+    shared: &[SharedPrefix],
+) -> Option<Key> {
     shared.iter().filter(|own| key.starts_with(&own.start)).find_map(|own| {
         let mut ends = (1..key.len()).filter(|length| key[length - 1] == b'/');
         let keys = KeyRange::prefix(&key[..ends.nth(own.slashes.checked_sub(1)?)?]);
-        [keys.start(), keys.end()].into_iter().find(|own| span.contains(own) && *own != span.start()).cloned()
+        [keys.start(), keys.end()]
+            .into_iter()
+            .find(|own| span.contains(own) && *own != span.start())
+            .cloned()
     })
 }
 

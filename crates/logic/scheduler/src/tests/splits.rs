@@ -202,7 +202,12 @@ fn rows_stay_with_their_counter_until_one_range_cannot_carry_them() {
         std::sync::Arc::make_mut(&mut range.descriptor).span = span;
         (range.size_bytes, range.middle) = (mib << 20, Some("e/acme/03/17".into()));
         let decided = world.decided_by(Rule::Split);
-        decided.split_once(" at ").and_then(|(_, rest)| rest.split_once(':')).expect("a split").0.to_owned()
+        decided
+            .split_once(" at ")
+            .and_then(|(_, rest)| rest.split_once(':'))
+            .expect("a split")
+            .0
+            .to_owned()
     };
     assert_eq!(cut(("", ""), 300), "e/acme/");
     assert_eq!(cut(("e/acme/", ""), 300), "e/acme0");
