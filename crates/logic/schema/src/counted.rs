@@ -18,8 +18,8 @@ const GROUPINGS_MAX: usize = 16;
 /// What follows from the counters of all tables.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counters {
-    /// By the name of each counter: that of its table, and the table as which it is read.
-    pub by_name: BTreeMap<String, (String, Table)>,
+    /// The table as which each counter is read.
+    pub by_name: BTreeMap<String, Table>,
     /// The groupings that writes change, by the table of their rows.
     by_source: BTreeMap<String, Vec<Grouping>>,
 }
@@ -42,7 +42,8 @@ fn groupings<'t>(
 ) -> Result<Vec<(&'t Table, Grouping)>, PgError> {
     let (mut own, mut all, mut numbers) =
         (Grouping::of_counter(table, counter)?, Vec::new(), BTreeSet::new());
-    for (at, bound) in counter.all_bounds().enumerate() {
+    // A restore may bring a stale counter without the tables of its bounds. Only its next build needs them.
+    for (at, bound) in counter.all_bounds().filter(|_| counter.is_maintained()).enumerate() {
         let source = match &bound.limit {
             Limit::Column { table, .. } => tables.get(table),
             Limit::Constant(_) => None,
@@ -69,7 +70,7 @@ impl Counters {
             let Ok(all) = groupings(tables, table, counter) else { continue };
             let Ok(declaration) = all[0].1.declaration(table, &counter.group_by) else { continue };
             let read_as = Table::prepared(counter.name.clone(), declaration);
-            counters.by_name.insert(counter.name.clone(), (table.name().to_owned(), read_as));
+            counters.by_name.insert(counter.name.clone(), read_as);
             for (source, grouping) in
                 all.into_iter().filter(|_| counter.is_maintained() && !is_dropping(table))
             {
@@ -89,8 +90,7 @@ impl Tables {
 
     /// The counter with this name, and its table.
     pub fn counter(&self, name: &str) -> Option<(&Table, &Counter)> {
-        let table = self.get(&self.counters.by_name.get(name)?.0)?;
-        Some((table, table.declaration().counters.iter().find(|own| own.name == name)?))
+        self.counters().find(|(_, own)| own.name == name)
     }
 
     /// The counters of the table with this name, and those that take a bound from it.
@@ -105,7 +105,7 @@ impl Tables {
 
     /// The table with this name, or the counter as a table.
     pub fn readable(&self, name: &str) -> Option<&Table> {
-        self.get(name).or_else(|| self.counters.by_name.get(name).map(|(_, table)| table))
+        self.get(name).or_else(|| self.counters.by_name.get(name))
     }
 
     /// Refuses to read a table or a counter as of `at` if a part of it would be missing.
@@ -199,7 +199,9 @@ impl Tables {
                 return Err(SqlState::DUPLICATE_TABLE
                     .error(format!("relation \"{}\" already exists", counter.name)));
             }
-            self.check_counter(table, counter)?;
+            if counter.is_maintained() {
+                self.check_counter(table, counter)?;
+            }
         }
         match self.counters.by_source.iter().find(|(_, all)| all.len() > GROUPINGS_MAX) {
             Some((name, _)) => Err(SqlState::PROGRAM_LIMIT_EXCEEDED.error(format!(

@@ -62,8 +62,7 @@ impl Tables {
     /// The tables and then the counters that exist [within](Table::within) `namespace`, by their names.
     pub fn within(&self, namespace: &[u8]) -> impl Iterator<Item = (&String, Table)> {
         let tables = self.by_name.iter().map(|(name, table)| (name, &**table));
-        let all =
-            tables.chain(self.counters.by_name.iter().map(|(name, (_, table))| (name, table)));
+        let all = tables.chain(&self.counters.by_name);
         all.filter_map(move |(name, table)| Some((name, table.within(namespace)?)))
     }
 
