@@ -79,6 +79,10 @@ impl Dialect for BoundedDialect {
         !self.is_postgres
     }
 
+    fn supports_insert_table_alias(&self) -> bool {
+        self.is_postgres
+    }
+
     fn supports_filter_during_aggregation(&self) -> bool {
         true
     }
@@ -119,6 +123,7 @@ impl Dialect for BoundedDialect {
         let begins_settings =
             *keyword == Keyword::SETTINGS && parser.peek_nth_token_ref(1).token == Token::Eq;
         !(begins_settings
+            || (*keyword == Keyword::ON && parser.peek_keyword(Keyword::CONFLICT))
             || RESERVED_FOR_COLUMN_ALIAS.contains(keyword)
             || NO_ALIASES.contains(keyword))
     }

@@ -61,7 +61,7 @@ pub(crate) fn unsupported<T>(what: impl Display) -> Result<T> {
 }
 
 pub(crate) fn refuse_write<T>() -> Result<T> {
-    let why = "a statement only reads: write with put, a transaction or an import";
+    let why = "a query only reads: make INSERT, UPDATE or DELETE a statement of its own";
     refuse_as(SqlState::READ_ONLY_SQL_TRANSACTION, why)
 }
 

@@ -17,6 +17,7 @@ mod declared;
 pub mod depth;
 mod diagnostics;
 mod dialect;
+pub mod dml;
 mod emit;
 mod error;
 mod execute;
@@ -48,6 +49,7 @@ mod tests;
 mod typing;
 mod unknown;
 mod warning;
+mod write_syntax;
 mod zones;
 
 pub use declared::declared_columns;

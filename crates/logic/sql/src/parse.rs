@@ -46,6 +46,23 @@ pub(crate) fn parse(
             format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"),
         );
     }
+    parse_as(text, parameters, (is_postgres, false), checkpoint)
+}
+
+/// Parses a statement that may write, whose length the caller has checked. Also counts its parameters.
+pub(crate) fn parse_write(text: &str, checkpoint: Checkpoint) -> Result<(Box<Query>, usize)> {
+    match parse_as(text, None, (true, true), checkpoint)? {
+        (Parsed::Query(_, query), used) => Ok((query, used)),
+        _ => unreachable!("a write is parsed as a query"),
+    }
+}
+
+fn parse_as(
+    text: &str,
+    parameters: Option<usize>,
+    (is_postgres, may_write): (bool, bool),
+    checkpoint: Checkpoint,
+) -> Result<(Parsed, usize)> {
     let dialect = BoundedDialect { is_postgres, attempts: ParseAttempts::new(checkpoint) };
     let syntax = |error| match dialect.attempts.were_too_deep() {
         true => SqlError::new(TOO_DEEP.to_owned()),
@@ -70,7 +87,10 @@ pub(crate) fn parse(
     let mut parser = Parser::new(&dialect)
         .with_recursion_limit(PARSER_DEPTH_MAX)
         .with_tokens_with_locations(tokens);
-    let parsed = if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
+    let parsed = if may_write {
+        checked?;
+        parser.parse_query().map(|query| Parsed::Query(Mode::Rows, query))
+    } else if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
         checked?;
         parser.parse_identifier().map(Parsed::Describe)
     } else if parser.parse_keyword(Keyword::SHOW) {
@@ -102,7 +122,7 @@ pub(crate) fn parse(
             return refuse_as(
                 SqlState::READ_ONLY_SQL_TRANSACTION,
                 format!(
-                    "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN, DESCRIBE or SHOW TABLES; write with put, a transaction or an import",
+                    "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN, DESCRIBE or SHOW TABLES; write with isotherm sql, on the PostgreSQL port, or with the call execute of a client",
                     word.value.to_uppercase()
                 ),
             );

@@ -3,6 +3,7 @@
 use crate::bind::{Binder, spans};
 use crate::declared;
 use crate::depth::on_own_stack;
+use crate::write_syntax::Source;
 use crate::error::{Result, SqlError, refuse, refuse_as};
 use crate::execute::Cursor;
 use crate::lower::{Context, Lowering, Postgres};
@@ -17,6 +18,7 @@ use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::value::Value;
+use isotherm_schema::Column;
 use isotherm_types::limits::{SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX};
 use isotherm_types::{KeyRange, Timestamp};
 use sqlparser::ast::Query;
@@ -28,6 +30,8 @@ pub struct Statement {
     /// One for each mention of a table.
     tables: Vec<Keys>,
     search: Option<Box<TableSearch>>,
+    /// For the source of a write, the column that each of its columns is assigned to.
+    targets: Vec<Option<Column>>,
 }
 
 /// The outcome of [`Statement::plan`].
@@ -49,7 +53,13 @@ impl Statement {
         check_parameters(parameters.len(), parameters.iter().map(Value::heap_bytes).sum())?;
         let is_postgres = context.postgres.is_some();
         let given = (!is_postgres).then_some(parameters.len());
-        let (parsed, used) = parse(text, given, is_postgres, context.checkpoint)?;
+        let ((parsed, used), targets) = match &context.postgres {
+            Some(Postgres { is_source: true, .. }) => {
+                let Source { query, targets, parameters } = Source::parse(text, &context)?;
+                ((Parsed::Query(Mode::Rows, query), parameters), targets)
+            }
+            _ => (parse(text, given, is_postgres, context.checkpoint)?, Vec::new()),
+        };
         if let Some(Postgres { types, values, .. }) = &mut context.postgres {
             let count = used.max(types.len());
             check_parameters(count, values.iter().flatten().map(value_bytes).sum())?;
@@ -89,7 +99,7 @@ impl Statement {
             }
             _ => None,
         };
-        Ok(Self { parsed, context, tables, search })
+        Ok(Self { parsed, context, tables, search, targets })
     }
 
     /// The search of `SHOW TABLES`, which the caller completes before [`Self::plan`].
@@ -121,6 +131,11 @@ impl Statement {
             let prefix = [&self.context.namespace, name.as_bytes(), b"/"].concat();
             Some((keys.whole.clone()?, KeyRange::prefix(&prefix)))
         })
+    }
+
+    /// The names of the declared tables in the statement.
+    pub fn declared_names(&self) -> Vec<String> {
+        self.tables.iter().filter_map(|keys| Some(keys.declared.as_ref()?.0.clone())).collect()
     }
 
     /// Whether one of the statement's tables can have a key of `span`, even if the statement does not read that key.
@@ -164,7 +179,7 @@ impl Statement {
     }
 
     /// Plans the statement, and adds the inferred types of parameters to `types`.
-    fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
+    pub(crate) fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
         match &self.parsed {
             Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples, types)),
             Parsed::Describe(_) => Ok(describe(&self.tables[0], samples, &self.context)),
@@ -200,7 +215,7 @@ impl Statement {
             Lowering { samples, empty_is_null, reads_declared, ..Lowering::new(context) },
             &self.tables,
         );
-        let stages = binder.statement(&select);
+        let stages = binder.statement(&select, &self.targets);
         let graph = stages.as_ref().map_or(&binder.lowering.graph, |stages| &stages.graph);
         graph.steps.check()?;
         for (at, kind) in types.iter_mut().enumerate() {

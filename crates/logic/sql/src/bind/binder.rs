@@ -13,6 +13,7 @@ use crate::stages::{Block, Source, Stage, StageKind, Stages};
 use crate::syntax::{Select, Subquery, SubqueryUse};
 use isotherm_pgtypes::{Description, SqlState};
 use isotherm_plan::value::Value;
+use isotherm_schema::Column;
 use std::collections::HashMap;
 use std::mem::take;
 
@@ -50,8 +51,12 @@ impl<'a> Binder<'a> {
         Self { lowering, tables, ..Self::default() }
     }
 
-    pub fn statement(&mut self, select: &Select<'a>) -> Result<Stages> {
+    /// Binds a whole query. The first columns of the source of a write are converted for their `targets`.
+    pub fn statement(&mut self, select: &Select<'a>, targets: &[Option<Column>]) -> Result<Stages> {
         let mut bound = self.select(select)?;
+        for (id, target) in bound.block.outputs.iter_mut().zip(targets) {
+            *id = target.as_ref().map_or(Ok(*id), |column| self.lowering.assigned(*id, column))?;
+        }
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
         if let Some(error) = self.lowering.ambiguity.take() {

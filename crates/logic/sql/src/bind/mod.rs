@@ -16,4 +16,5 @@ mod union;
 mod windows;
 
 pub(crate) use binder::Binder;
+pub(crate) use output_names::output_name;
 pub(crate) use spans::spans;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 /// The name of the first column of each subquery.
 pub(super) type SubqueryNames = HashMap<*const Query, String>;
 
-pub(super) fn output_name(expr: &Expr, subqueries: &SubqueryNames) -> String {
+pub(crate) fn output_name(expr: &Expr, subqueries: &SubqueryNames) -> String {
     own_name(expr, subqueries).unwrap_or_else(|| name_of_form(expr))
 }
 

@@ -259,6 +259,7 @@ impl Lowering {
     }
 
     pub(super) fn time_of(&mut self, at: Timestamp) -> NodeId {
+        self.has_stand_ins.update(|before| before || self.awaits_now);
         let now = Time::of_micros(at.physical_ms() as i64 * 1000);
         self.graph.literal(now.map_or(Value::Invalid, Value::Time))
     }

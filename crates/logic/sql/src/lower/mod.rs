@@ -2,6 +2,7 @@
 
 mod age;
 mod aggregates;
+mod assignment;
 mod casts;
 mod coercions;
 mod columns;
@@ -32,7 +33,7 @@ mod zoned;
 
 pub(crate) use casts::named;
 pub(crate) use scope::is_called;
-pub(crate) use state::{Alias, Lowering, Relation};
+pub(crate) use state::{Alias, Lowering, NOW, Relation};
 pub use state::{Context, Postgres};
 #[cfg(test)]
 pub(crate) use {functions::USAGE, windows::USAGE as WINDOW_USAGE};

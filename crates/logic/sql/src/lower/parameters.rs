@@ -42,6 +42,7 @@ impl Lowering {
             (Some(Datum::Scalar(value)), false) => self.graph.literal(value),
             // An interval has to be a constant everywhere.
             (None, _) if kind == Some(Scalar::Interval.into()) => {
+                self.has_stand_ins.set(true);
                 self.graph.literal(Value::text("1 day"))
             }
             (None, false) => self.graph.add(Node::Parameter(position)),
@@ -55,7 +56,10 @@ impl Lowering {
         let graph = &self.graph;
         let is_open = |id| !matches!(graph.node(id), Node::Call(..) | Node::Constant(_));
         let open = graph.find(&[id], is_open);
-        !open.is_empty() && open.iter().all(|id| matches!(graph.node(*id), Node::Parameter(_)))
+        let awaits =
+            !open.is_empty() && open.iter().all(|id| matches!(graph.node(*id), Node::Parameter(_)));
+        self.has_stand_ins.update(|before| before || awaits);
+        awaits
     }
 
     /// Evaluates a constant, which gets the type `target` if it has none. While its parameters lack values, the result is
@@ -163,6 +167,7 @@ impl Lowering {
                 self.graph.infer(parameter(name)?, kind);
                 let (given, value) = self.given(parameter(name)?);
                 kind = given.unwrap_or(kind);
+                self.has_stand_ins.update(|before| before || value.is_none());
                 value.unwrap_or(Datum::NULL)
             }
             _ => return Ok(None),

@@ -13,9 +13,13 @@ use isotherm_schema::Tables;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use sqlparser::ast::{Ident, NamedWindowDefinition, Query};
+use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
+
+/// The position of the parameter that stands for `now()`, if a plan [awaits it](Lowering::awaits_now).
+pub(crate) const NOW: usize = usize::MAX;
 
 /// What a statement depends on beside its text.
 #[derive(Debug, Clone, Default)]
@@ -45,6 +49,8 @@ pub struct Postgres {
     pub types: Vec<Option<Type>>,
     /// Replaces [`Context::parameters`]. Without values, the statement can only be described.
     pub values: Option<Vec<Datum>>,
+    /// The text is that of a write, and the statement is its [source](crate::dml).
+    pub is_source: bool,
 }
 
 /// The name of a column of the result.
@@ -145,6 +151,10 @@ pub(crate) struct Lowering {
     pub warnings: Vec<Warning>,
     /// The first ambiguity of the statement. It is reported unless there is a plain mistake too.
     pub ambiguity: Option<SqlError>,
+    /// Makes `now()` a parameter, for a plan that runs many times.
+    pub awaits_now: bool,
+    /// Set once a constant stands in for a value that is not known yet. The plan then only describes the statement.
+    pub has_stand_ins: Cell<bool>,
 }
 
 impl Lowering {

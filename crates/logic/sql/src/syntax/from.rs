@@ -183,7 +183,7 @@ impl<'a> Syntax<'a> {
     }
 
     /// In PostgreSQL's dialect, all tables are in the schema `public`.
-    pub(super) fn without_schema(&self, name: &'a ObjectName) -> Result<&'a Ident> {
+    pub fn without_schema(&self, name: &'a ObjectName) -> Result<&'a Ident> {
         match Vec::from_iter(name.0.iter().map(ObjectNamePart::as_ident))[..] {
             [Some(table)] => Ok(table),
             _ if !self.is_postgres => refuse(

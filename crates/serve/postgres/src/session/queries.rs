@@ -35,6 +35,7 @@ impl Session {
                 began: self.state.began(),
                 types,
                 values,
+                is_source: false,
             }),
             ..SqlRequest::default()
         }

@@ -4,7 +4,7 @@ use super::periods::DAY;
 use crate::error::{Result, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::{is_text, is_time};
-use crate::lower::state::Lowering;
+use crate::lower::state::{Lowering, NOW};
 use crate::lower::times::TO_LOCAL;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::expr::Op;
@@ -75,7 +75,10 @@ impl Lowering {
     /// When the transaction began.
     pub(super) fn began(&mut self, kind: Scalar) -> Result<NodeId> {
         let began = self.context.postgres.as_ref().and_then(|own| own.began);
-        let now = self.time_of(began.unwrap_or(self.context.at));
+        let now = match self.awaits_now {
+            true => self.graph.intern(Node::Parameter(NOW), Some(Scalar::TimestampTz.into())),
+            false => self.time_of(began.unwrap_or(self.context.at)),
+        };
         self.convert(now, kind)
     }
 
