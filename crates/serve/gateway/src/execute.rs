@@ -6,6 +6,7 @@
 
 use crate::authorize::Authorized;
 use crate::declarations::Declarations;
+use crate::row_queues::RowQueues;
 use crate::error::GatewayError;
 use crate::hashes;
 use crate::memory::RequestMemory;
@@ -56,6 +57,10 @@ impl ReadMemory {
     pub fn grow_to(&mut self, bytes: usize) -> Result<(), GatewayError> {
         if self.0.try_grow_to(bytes) { Ok(()) } else { Err(exhausted(Pool::Reads)) }
     }
+
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        self.0.set(bytes.min(self.0.bytes()));
+    }
 }
 
 /// What a change of a deadline found.
@@ -83,6 +88,7 @@ pub struct Gateway {
     pacer: Pacer,
     /// One permit for each watch or live total.
     pub(crate) watches: Arc<Semaphore>,
+    pub(crate) row_queues: RowQueues,
 }
 
 impl Gateway {
@@ -100,6 +106,7 @@ impl Gateway {
             running: RunningQueries::default(),
             pacer,
             watches,
+            row_queues: RowQueues::default(),
         }
     }
 

@@ -9,7 +9,9 @@
 //! 5. long results go through a [`ResponseStream`], which is bounded in bytes and time.
 
 mod authorize;
+mod contention;
 mod declarations;
+mod dml;
 mod error;
 mod execute;
 mod explain;
@@ -17,9 +19,11 @@ pub mod grpc;
 mod hashes;
 mod live;
 mod memory;
+mod own_rows;
 mod pools;
 pub mod request;
 mod responses;
+mod row_queues;
 mod running;
 mod samples;
 mod spans;
@@ -40,10 +44,16 @@ mod write_kind;
 use isotherm_types::metrics;
 
 pub use authorize::Authorized;
+pub use contention::{Conflict, Contention};
 pub use declarations::Declarations;
+pub use dml::{
+    Block, CopyIn, IN_PARTS_SETTING, Isolation, PreparedWrite, Progress, Savepoint, WriteOptions,
+    Written,
+};
 pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
 pub use isotherm_plan::value::{Value as SqlValue, Zones};
+pub use isotherm_sql::dml::{StatementKind, WRITE_BYTES_MAX, WRITE_PARAMETERS_MAX, split_statements};
 pub use isotherm_sql::{Postgres, TableSearch};
 pub use isotherm_table_writer::{
     Commit, OldRow, OverLimit, ROWS_MAX, ReadGuard, Refusal, RowChange,

@@ -2,6 +2,7 @@
 
 use crate::authorize::Authorized;
 use crate::declarations::check_visible;
+use crate::own_rows::{DividedRead, OwnRows, add_own};
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::explain::WorkDone;
@@ -89,6 +90,10 @@ pub struct SqlRun {
     pub(crate) running: Arc<Running>,
     /// The authorized keys.
     spans: Vec<KeyRange>,
+    /// The names of its declared tables.
+    declared: Vec<String>,
+    /// The writes of its block, which it reads in place of the stored rows.
+    pub(crate) own_rows: Option<Arc<OwnRows>>,
     sender: Principal,
     text: Arc<Text>,
     pub(crate) mode: Mode,
@@ -293,6 +298,8 @@ impl Gateway {
             account: self.pacer().current_or(Class::Queries),
             running,
             spans,
+            declared: statement.declared_names(),
+            own_rows: None,
             sender: sender.clone(),
             text,
             mode: statement.mode(),
@@ -373,6 +380,23 @@ impl SqlRun {
     /// The keys that it reads.
     pub(crate) fn spans(&self) -> Vec<KeyRange> {
         self.spans.clone()
+    }
+
+    /// The declarations by which it runs.
+    pub(crate) fn tables(&self) -> &Arc<Tables> {
+        &self.text.context.tables
+    }
+
+    pub(crate) fn declared_names(&self) -> &[String] {
+        &self.declared
+    }
+
+    /// Keeps the history of its timestamp during `work`.
+    pub(crate) async fn protect_during<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ClientError> {
+        self.reader.protect_during(work).await
     }
 
     pub(crate) fn cursor(&self) -> Result<&Cursor, GatewayError> {
@@ -553,16 +577,24 @@ impl SqlRun {
         let Execution { cursor, memory, .. } = &mut *execution;
         let mut read = match cursor.next_read().filter(|_| !cursor.has_rows()) {
             Some((plan, Some(_))) => {
+                let mut spans = cursor.next_spans();
+                let own_rows = self.own_rows.as_ref();
+                let divided = own_rows.and_then(|rows| DividedRead::of(rows, plan, &mut spans));
                 let read = match self.ahead.take() {
                     Some(ahead) => ahead.finish(&mut self.reader, memory).await,
+                    None if divided.is_some() && spans.is_empty() => Ok(Some(PlanResult::default())),
                     None => {
-                        let (spans, tag) = (cursor.next_spans(), self.running.tag());
+                        let tag = self.running.tag();
                         self.reader.read(plan, spans, cursor.copies(), memory, tag).await
                     }
                 };
-                let Some(read) = read.map_err(read_failed)? else {
+                let Some(mut read) = read.map_err(read_failed)? else {
                     return off_thread(move || Ok(execution.give_way())).await;
                 };
+                if let Some(DividedRead { own, span }) = divided {
+                    let adding = add_own(read.partial, plan.clone(), (own, self.reader.at()));
+                    (read.partial, read.span) = (Box::pin(adding).await?, span);
+                }
                 Some(read)
             }
             Some((_, None)) => Some(PlanResult::default()),

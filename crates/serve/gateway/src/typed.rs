@@ -38,7 +38,7 @@ pub struct TypedPage {
     pub notices: Vec<String>,
 }
 
-fn description(mode: Mode, cursor: &Cursor) -> Description {
+pub(crate) fn description(mode: Mode, cursor: &Cursor) -> Description {
     let mut description = cursor.description().clone();
     if mode != Mode::Rows {
         description.columns = EXPLAIN_COLUMNS
@@ -85,7 +85,10 @@ impl Gateway {
         request: SqlRequest,
         sender: &Principal,
     ) -> Result<TypedResult, GatewayError> {
-        let run = self.query(request, sender).await?;
+        self.typed_result(self.query(request, sender).await?)
+    }
+
+    pub(crate) fn typed_result(&self, run: SqlRun) -> Result<TypedResult, GatewayError> {
         let (at, columns) = (run.at(), description(run.mode, run.cursor()?).columns);
         // The front end holds a page too.
         let (responses, pages) =
@@ -103,7 +106,7 @@ impl Gateway {
     }
 }
 
-fn page_of(rows: Vec<Vec<Value>>) -> TypedPage {
+pub(crate) fn page_of(rows: Vec<Vec<Value>>) -> TypedPage {
     let values = rows.iter().flatten().map(|value| size_of::<Value>() + value.heap_bytes());
     TypedPage {
         bytes: size_of_val(&rows[..]) + values.sum::<usize>(),

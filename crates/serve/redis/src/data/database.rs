@@ -8,7 +8,7 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_client::RowReader;
 use isotherm_gateway::request::{Access, GetMany, KeyUse, Now};
-use isotherm_gateway::{Authorized, Gateway, GatewayError};
+use isotherm_gateway::{Authorized, Conflict, Contention, Gateway, GatewayError};
 use isotherm_transport::Principal;
 use isotherm_types::limits::KEY_BYTES_MAX;
 use isotherm_types::{Key, Timestamp};
@@ -59,6 +59,11 @@ impl Database {
     /// Whether the sender may write all rows that begin with `prefix`.
     pub fn may_write(&self, prefix: &[u8]) -> bool {
         may_write(&self.sender, prefix)
+    }
+
+    /// Waits after a `conflict`, until the next attempt should begin.
+    pub async fn resolve(&self, contention: &mut Contention, conflict: Conflict) {
+        contention.resolve(&self.gateway, self.may_write(&conflict.row), conflict).await;
     }
 
     /// Waits until `row` can be read.

@@ -3,7 +3,6 @@
 //! A draft reads rows at one timestamp and changes copies. It commits their final states, with a guard for every row that it
 //! has used. A row that it only overwrites is not read, and cannot conflict.
 
-use super::contention::Conflict;
 use super::database::{Database, Permit, peek};
 use super::error::error_reply;
 use super::limits::{KEYS_MAX, check_read_bytes, check_size, check_time};
@@ -14,7 +13,7 @@ use super::write::unexpected_outcome;
 use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_client::{Action, TransactOutcome};
-use isotherm_gateway::{Authorized, Gateway, GatewayError};
+use isotherm_gateway::{Authorized, Conflict, Gateway, GatewayError};
 use isotherm_types::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
 use isotherm_values::{Change, Stored, ValueOp};

@@ -16,7 +16,6 @@
 
 mod bulk;
 mod combiner;
-mod contention;
 mod database;
 mod draft;
 mod error;
@@ -30,7 +29,7 @@ mod watch;
 mod write;
 
 pub use bulk::Bulk;
-pub use contention::{Conflict, Contention};
+pub use isotherm_gateway::{Conflict, Contention};
 pub use database::{Database, may_write};
 pub use draft::Draft;
 pub use error::{error_reply, is_not_applied, is_too_large, is_violation};

@@ -192,7 +192,7 @@ impl Groups {
                     let mut senders = taken.jobs.iter().map(|job| &job.first().database);
                     let writer = senders.clone().find(|sender| sender.may_write(&conflict.row));
                     if let Some(sender) = writer.or_else(|| senders.next()) {
-                        contention.resolve(sender, conflict).await;
+                        sender.resolve(&mut contention, conflict).await;
                     }
                 }
                 Err(error) => taken.jobs.drain(..).for_each(|job| job.refuse(error.clone())),

@@ -155,7 +155,7 @@ async fn run_drafts(
         }
         // The next attempt only finds that a watched row has changed.
         if !watched.contains(&conflict.row) {
-            contention.resolve(database, conflict).await;
+            database.resolve(&mut contention, conflict).await;
         }
     }
 }

@@ -60,7 +60,7 @@ pub(super) async fn run(client: &Client, database: &Database, mut units: &[&Unit
                 if only_reads_it || units.len() <= 1 || started.elapsed() >= ATTEMPT_TIMEOUT {
                     break;
                 }
-                contention.resolve(database, conflict).await;
+                database.resolve(&mut contention, conflict).await;
             }
             Err(Reply::NotApplied(_)) if began.elapsed() < ATTEMPT_TIMEOUT => break,
             Err(error) => {

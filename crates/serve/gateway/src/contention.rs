@@ -3,9 +3,9 @@
 //! After a first conflict it pauses for a random time. That is not enough beside clients that keep writing a row, because their
 //! writes never conflict. So after another one it has the leader hold their writes for one attempt.
 
-use super::database::Database;
-use isotherm_gateway::Authorized;
-use isotherm_gateway::request::Reserve;
+use crate::authorize::Authorized;
+use crate::execute::Gateway;
+use crate::request::Reserve;
 use isotherm_transport::Principal;
 use isotherm_types::{Backoff, Key};
 use std::collections::VecDeque;
@@ -23,11 +23,12 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_m
 
 /// A row has changed between the snapshot of a draft and its commit.
 pub struct Conflict {
+    /// Its key.
     pub row: Key,
     /// Whether the draft would have written the row.
     pub is_written: bool,
     /// The time of the whole attempt.
-    pub(super) took: Duration,
+    pub took: Duration,
 }
 
 /// The conflicts in a row of one transaction, or of one queue of them.
@@ -38,6 +39,7 @@ pub struct Contention {
 }
 
 impl Contention {
+    /// Their number.
     pub fn conflicts(&self) -> u32 {
         self.conflicts
     }
@@ -49,23 +51,23 @@ impl Contention {
         self.rows.clear();
     }
 
-    /// Waits after a `conflict` of the sender of `database`, until the next attempt should begin.
-    pub async fn resolve(&mut self, database: &Database, conflict: Conflict) {
+    /// Waits after a `conflict` until the next attempt should begin. `may_write` says whether the sender may write its row.
+    pub async fn resolve(&mut self, gateway: &Gateway, may_write: bool, conflict: Conflict) {
         self.conflicts += 1;
         // A user who may only read a row must not hold up its writers.
-        if database.may_write(&conflict.row) && !self.rows.contains(&conflict.row) {
+        if may_write && !self.rows.contains(&conflict.row) {
             self.rows.truncate(ROWS_MAX - 1);
             self.rows.push_front(conflict.row);
         }
         let hold = 2 * conflict.took + HOLD_SLACK;
-        if self.conflicts < CONFLICTS_MIN || !self.reserve(database, hold).await {
+        if self.conflicts < CONFLICTS_MIN || !self.reserve(gateway, hold).await {
             let longest = BACKOFF.pause(self.conflicts - 1).as_millis() as u64;
-            sleep(Duration::from_millis(fastrand::u64(..=longest))).await;
+            sleep(Duration::from_millis(rand::random::<u64>() % (longest + 1))).await;
         }
     }
 
     /// Returns whether there are rows, and all of them are reserved.
-    async fn reserve(&self, database: &Database, hold: Duration) -> bool {
+    async fn reserve(&self, gateway: &Gateway, hold: Duration) -> bool {
         // In one order, so that two transactions do not wait for each other.
         let mut rows: Vec<Key> = self.rows.iter().cloned().collect();
         rows.sort();
@@ -74,7 +76,7 @@ impl Contention {
             let Ok(request) = Authorized::new(Reserve { key, hold }, &Principal::default()) else {
                 return false;
             };
-            if database.gateway.reserve_key(request).await.is_err() {
+            if gateway.reserve_key(request).await.is_err() {
                 return false;
             }
         }
