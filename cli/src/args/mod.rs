@@ -239,7 +239,7 @@ pub enum Command {
     Watch(Watch),
     /// Compute count, sum, … over a span of keys, as of one timestamp
     Aggregate(Aggregate),
-    /// Query the keys of a prefix in SQL, as of one timestamp
+    /// Query the keys of a prefix in SQL, as of one timestamp, or write declared tables
     Sql(Sql),
     /// Write the rows of a file
     Import(Import),

@@ -6,7 +6,7 @@ use isotherm_client::QueryId;
 
 #[derive(Debug, ClapArgs)]
 pub struct Sql {
-    /// SELECT, EXPLAIN, DESCRIBE or SHOW TABLES. Without it, statements that end with ; are read from a prompt or from stdin
+    /// A query, or statements that write or declare tables. Without it, statements that end with ; are read from a prompt or from stdin
     pub query: Option<String>,
     /// Value of $1; repeat it for $2 and so on. It converts where a number, a boolean or a time is needed
     #[arg(long = "param", value_name = "TEXT", allow_hyphen_values = true)]
@@ -17,6 +17,9 @@ pub struct Sql {
     /// Read all stored rows, and use neither indexes nor cached columns
     #[arg(long)]
     pub no_index: bool,
+    /// Let a statement change any number of rows, in parts that commit one by one
+    #[arg(long, conflicts_with_all = ["at", "watch"])]
+    pub in_parts: bool,
     /// Print the result again whenever it changes, until Ctrl-C; on a terminal in place
     #[arg(long, requires = "query", conflicts_with = "at")]
     pub watch: bool,

@@ -9,14 +9,23 @@ use serde_json::{Map, Value, json};
 
 pub struct JsonLine {
     encoding: Encoding,
-    at: Timestamp,
+    /// The members before the columns.
+    head: String,
+    is_of_write: bool,
     has_rows: bool,
     has_ended: bool,
 }
 
 impl JsonLine {
     pub fn new(encoding: Encoding, at: Timestamp) -> Self {
-        Self { encoding, at, has_rows: false, has_ended: false }
+        let head = format!(r#""at":{}"#, output::digits(at.get()));
+        Self { encoding, head, is_of_write: false, has_rows: false, has_ended: false }
+    }
+
+    /// The line of a statement that may have written. It has no timestamp, and no summary.
+    pub fn of_write(encoding: Encoding, command: &str, count: u64) -> Self {
+        let head = format!(r#""command":{},"count":{count}"#, json!(command));
+        Self { encoding, head, is_of_write: true, has_rows: false, has_ended: false }
     }
 
     fn value(&self, value: &SqlValue) -> String {
@@ -38,8 +47,8 @@ impl JsonLine {
 
 impl Layout for JsonLine {
     fn begin(&mut self, columns: &[String], _: &[Row]) -> Result<(), Failure> {
-        let (at, columns) = (output::digits(self.at.get()), json!(columns));
-        output::part_of_line(&format!(r#"{{"at":{at},"columns":{columns},"rows":["#))
+        let (head, columns) = (&self.head, json!(columns));
+        output::part_of_line(&format!(r#"{{{head},"columns":{columns},"rows":["#))
     }
 
     fn rows(&mut self, rows: &[Row]) -> Result<(), Failure> {
@@ -57,6 +66,9 @@ impl Layout for JsonLine {
         let warning = |QueryWarning { code, message, count, .. }: &QueryWarning| json!({"code": code, "message": message, "count": count});
         let warnings: Value = warnings.iter().map(warning).collect();
         self.has_ended = true;
+        if self.is_of_write {
+            return output::line("]}");
+        }
         output::line(&format!(
             r#"],"warnings":{warnings},"rows_read":{rows_read},"ranges":{ranges}}}"#
         ))

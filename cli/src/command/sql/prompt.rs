@@ -1,6 +1,6 @@
 //! The prompt on a terminal, with its history.
 
-use super::runner::Runner;
+use super::session::{Session, may_write};
 use super::splitter::Splitter;
 use crate::command::with_cause;
 use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
@@ -18,23 +18,24 @@ const HELP: &str = "SHOW TABLES lists the tables, and DESCRIBE the fields of one
                     End each statement with a semicolon. Ctrl-C cancels it, and Ctrl-D leaves.";
 
 /// Runs statements until the user leaves.
-pub async fn run(runner: &Runner<'_>) -> Result<(), Failure> {
+pub async fn run(mut session: Session<'_>) -> Result<(), Failure> {
     let failed = |error| Failure::new(UNEXPECTED, format!("cannot use the terminal: {error}"));
     let mut prompt = Prompt::open().map_err(failed)?;
     output::stderr_line(HELP);
     loop {
         let is_first = prompt.splitter.is_empty();
-        let done = match prompt.editor.readline(if is_first { "sql> " } else { "...> " }) {
+        let sign = if session.is_in_block() { "sql*> " } else { "sql> " };
+        let done = match prompt.editor.readline(if is_first { sign } else { "...> " }) {
             Ok(line) => match line.trim().trim_end_matches(';') {
-                "exit" | "quit" | r"\q" if is_first => return Ok(()),
+                "exit" | "quit" | r"\q" if is_first => return session.end(),
                 "help" | r"\?" if is_first => {
                     output::stderr_line(HELP);
                     Ok(())
                 }
-                _ => prompt.enter(&line, runner).await,
+                _ => prompt.enter(&line, &mut session).await,
             },
             Err(ReadlineError::Interrupted) => Err(Failure::silent(INTERRUPTED)),
-            Err(ReadlineError::Eof) => return Ok(()),
+            Err(ReadlineError::Eof) => return session.end(),
             Err(error) => return Err(failed(error)),
         };
         match done {
@@ -43,6 +44,7 @@ pub async fn run(runner: &Runner<'_>) -> Result<(), Failure> {
             Err(Failure { code: 0, .. }) => return Ok(()),
             Err(failure) => {
                 prompt.splitter = Splitter::default();
+                session.fail();
                 if !failure.message.is_empty() {
                     output::stderr_line(&with_cause(failure).message);
                 }
@@ -72,16 +74,20 @@ impl Prompt {
     }
 
     /// Runs the statements that `line` ends, up to the first error or Ctrl-C.
-    async fn enter(&mut self, line: &str, runner: &Runner<'_>) -> Result<(), Failure> {
+    async fn enter(&mut self, line: &str, session: &mut Session<'_>) -> Result<(), Failure> {
         // A new listener does not see a Ctrl-C that was meant for an earlier line.
         let mut interrupt = signal(SignalKind::interrupt())?;
         for byte in line.bytes().chain(*b"\n") {
             let Some(statement) = self.splitter.push(byte)? else { continue };
             self.remember(&statement);
+            let cancelled = match may_write(&statement) {
+                true => "\ncancelled, but it may have been applied",
+                false => "\ncancelled",
+            };
             tokio::select! {
                 biased;
-                _ = interrupt.recv() => return Err(Failure::new(INTERRUPTED, "\ncancelled")),
-                done = runner.run(&statement) => done?,
+                _ = interrupt.recv() => return Err(Failure::new(INTERRUPTED, cancelled)),
+                done = session.run(&statement) => done?,
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use crate::command::outages::Outages;
 use crate::command::{client, live};
 use crate::failure::Failure;
 use crate::output;
-use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
+use isotherm_client::{Client, ClientError, Executed, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
 
 /// A result with less memory is printed only when it is whole, because a later row can make it fail.
 const HELD_BYTES: usize = 4 << 20;
@@ -24,6 +24,7 @@ pub struct Runner<'a> {
     /// An age is resolved once, so that all statements see the same rows.
     read_time: ReadTime,
     no_index: bool,
+    in_parts: bool,
     formulas: args::Formulas,
 }
 
@@ -40,6 +41,7 @@ impl<'a> Runner<'a> {
             parameters,
             read_time,
             no_index: args.no_index,
+            in_parts: args.in_parts,
             formulas: args.formulas,
         })
     }
@@ -61,6 +63,56 @@ impl<'a> Runner<'a> {
         layout.end(summary)?;
         warn(summary);
         Ok(())
+    }
+
+    /// Runs one statement that may write.
+    pub async fn write(&self, text: &str) -> Result<(), Failure> {
+        if !self.in_parts {
+            return self.show(&self.client.execute_sql(self.request(text)).await?);
+        }
+        let mut shown = 0;
+        let progress = move |rows: u64| {
+            if std::mem::replace(&mut shown, rows) != rows {
+                output::stderr_line(&format!("{rows} rows are committed so far"));
+            }
+        };
+        self.show(&self.client.execute_sql_in_parts(self.request(text), progress).await?)
+    }
+
+    /// Runs statements as one transaction.
+    pub async fn write_block(&self, statements: &[String]) -> Result<(), Failure> {
+        if statements.is_empty() {
+            return Ok(());
+        }
+        let requests = statements.iter().map(|text| self.request(text)).collect();
+        self.client.execute_sql_block(requests).await?.iter().try_for_each(|own| self.show(own))
+    }
+
+    /// Prints the rows of a statement that may have written, and what it has done.
+    fn show(&self, executed: &Executed) -> Result<(), Failure> {
+        let Executed { command, count, columns, column_types, rows, .. } = executed;
+        let is_json = self.global.output == Some(Output::Json);
+        if is_json || !columns.is_empty() {
+            let mut layout: Box<dyn Layout> = match is_json {
+                true => Box::new(JsonLine::of_write(self.global.encoding(), command, *count)),
+                false => self.layout(Timestamp::ZERO, column_types),
+            };
+            layout.begin(columns, rows)?;
+            layout.rows(rows)?;
+            layout.end(&QuerySummary::default())?;
+        }
+        let tag = match command.as_str() {
+            _ if is_json => return Ok(()),
+            "SELECT" => return Ok(()),
+            "INSERT" => format!("INSERT 0 {count}"),
+            "UPDATE" | "DELETE" => format!("{command} {count}"),
+            _ => command.clone(),
+        };
+        if self.global.output == Some(Output::Csv) {
+            output::stderr_line(&tag);
+            return Ok(());
+        }
+        output::line(&tag)
     }
 
     /// Prints each new result of one statement.

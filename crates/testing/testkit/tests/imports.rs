@@ -243,6 +243,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "storage",
             "table-writer",
             "formats",
+            "gateway",
             "telemetry",
             "transport",
             "types",
