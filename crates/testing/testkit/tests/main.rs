@@ -110,6 +110,7 @@ mod sql_features;
 mod sql_redis;
 mod sql_rights;
 mod sql_stages;
+mod sql_writes;
 mod stored_columns;
 mod surface;
 mod swapped_addresses;
