@@ -25,9 +25,12 @@ pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
             ));
         }
         crate::output::check_takes_parquet()?;
-        let statements = isotherm_gateway::split_statements(args.query.as_deref().unwrap_or_default());
+        let statements =
+            isotherm_gateway::split_statements(args.query.as_deref().unwrap_or_default());
         if statements.into_iter().any(session::may_write) {
-            return Err(Failure::usage("a Parquet file has the result of a query, and not of a write"));
+            return Err(Failure::usage(
+                "a Parquet file has the result of a query, and not of a write",
+            ));
         }
     }
     args.formulas.check_format(global.output == Some(Output::Csv), "--output csv")?;
@@ -52,7 +55,9 @@ async fn run_stdin(mut session: Session<'_>) -> Result<(), Failure> {
     if let Some(statement) = splitter.take()? {
         // The beginning of a statement can change more rows than the whole would.
         if session::may_write(&statement) && !session.is_in_block() {
-            return Err(Failure::usage("the input ends within a statement that writes: end it with ;"));
+            return Err(Failure::usage(
+                "the input ends within a statement that writes: end it with ;",
+            ));
         }
         session.run(&statement).await?;
     }

@@ -11,7 +11,9 @@ use crate::command::outages::Outages;
 use crate::command::{client, live};
 use crate::failure::Failure;
 use crate::output;
-use isotherm_client::{Client, ClientError, Executed, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
+use isotherm_client::{
+    Client, ClientError, Executed, QueryStream, QuerySummary, Sql, SqlValue, Timestamp,
+};
 
 /// A result with less memory is printed only when it is whole, because a later row can make it fail.
 const HELD_BYTES: usize = 4 << 20;

@@ -3,7 +3,6 @@
 use crate::bind::{Binder, spans};
 use crate::declared;
 use crate::depth::on_own_stack;
-use crate::write_syntax::Source;
 use crate::error::{Result, SqlError, refuse, refuse_as};
 use crate::execute::Cursor;
 use crate::lower::{Context, Lowering, Postgres};
@@ -15,6 +14,7 @@ use crate::table_name::prefix_of;
 use crate::table_search::TableSearch;
 use crate::unknown::Undeclared;
 use crate::warning::Warning;
+use crate::write_syntax::Source;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::value::Value;
@@ -179,7 +179,11 @@ impl Statement {
     }
 
     /// Plans the statement, and adds the inferred types of parameters to `types`.
-    pub(crate) fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
+    pub(crate) fn plan_with(
+        &self,
+        samples: &Samples,
+        types: &mut [Option<Type>],
+    ) -> Result<Planning> {
         match &self.parsed {
             Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples, types)),
             Parsed::Describe(_) => Ok(describe(&self.tables[0], samples, &self.context)),

@@ -6,7 +6,6 @@
 
 use crate::authorize::Authorized;
 use crate::declarations::Declarations;
-use crate::row_queues::RowQueues;
 use crate::error::GatewayError;
 use crate::hashes;
 use crate::memory::RequestMemory;
@@ -16,6 +15,7 @@ use crate::request::{
     SetTtl, Transact, WriteOne, with_ttl,
 };
 use crate::responses::{ResponseStream, StreamLimits, response_channel};
+use crate::row_queues::RowQueues;
 use crate::running::RunningQueries;
 use crate::spill::SpillSpace;
 use crate::streams::{AggregateMessage, ScanMessage, send_aggregate, send_pages};

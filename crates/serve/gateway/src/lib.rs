@@ -53,7 +53,9 @@ pub use dml::{
 pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
 pub use isotherm_plan::value::{Value as SqlValue, Zones};
-pub use isotherm_sql::dml::{StatementKind, WRITE_BYTES_MAX, WRITE_PARAMETERS_MAX, split_statements};
+pub use isotherm_sql::dml::{
+    StatementKind, WRITE_BYTES_MAX, WRITE_PARAMETERS_MAX, split_statements,
+};
 pub use isotherm_sql::{Postgres, TableSearch};
 pub use isotherm_table_writer::{
     Commit, OldRow, OverLimit, ROWS_MAX, ReadGuard, Refusal, RowChange,

@@ -60,7 +60,8 @@ mod tests {
     fn statements_of_one_row_follow_each_other_and_leave_nothing() {
         let (row_queues, a, b) = (RowQueues::default(), Key::from("a"), Key::from("b"));
         let first = row_queues.take(&a).now_or_never();
-        let (mut second, mut dropped) = (Box::pin(row_queues.take(&a)), Box::pin(row_queues.take(&a)));
+        let (mut second, mut dropped) =
+            (Box::pin(row_queues.take(&a)), Box::pin(row_queues.take(&a)));
         assert!(first.is_some() && row_queues.take(&b).now_or_never().is_some());
         assert!(dropped.as_mut().now_or_never().is_none());
         assert!(second.as_mut().now_or_never().is_none());

@@ -2,10 +2,10 @@
 
 use crate::authorize::Authorized;
 use crate::declarations::check_visible;
-use crate::own_rows::{DividedRead, OwnRows, add_own};
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::explain::WorkDone;
+use crate::own_rows::{DividedRead, OwnRows, add_own};
 use crate::pools::SMALL_BYTES;
 use crate::request::{Access, Now, UsesData};
 use crate::responses::ResponseSender;
@@ -582,7 +582,9 @@ impl SqlRun {
                 let divided = own_rows.and_then(|rows| DividedRead::of(rows, plan, &mut spans));
                 let read = match self.ahead.take() {
                     Some(ahead) => ahead.finish(&mut self.reader, memory).await,
-                    None if divided.is_some() && spans.is_empty() => Ok(Some(PlanResult::default())),
+                    None if divided.is_some() && spans.is_empty() => {
+                        Ok(Some(PlanResult::default()))
+                    }
                     None => {
                         let tag = self.running.tag();
                         self.reader.read(plan, spans, cursor.copies(), memory, tag).await

@@ -196,7 +196,12 @@ impl WritePlan {
         self.written(Some(encoded), &row, arguments)
     }
 
-    fn written(&self, new: Option<Encoded>, row: &[Value], arguments: &Arguments) -> Result<Effect> {
+    fn written(
+        &self,
+        new: Option<Encoded>,
+        row: &[Value],
+        arguments: &Arguments,
+    ) -> Result<Effect> {
         let returned = self.returning.as_ref().map(|own| own.run(arguments, &[row])).transpose()?;
         Ok(Effect::Written(new, returned.flatten()))
     }

@@ -16,6 +16,6 @@ mod text;
 pub use effects::{Candidate, Effect, Found};
 pub use pieces::{WRITE_BYTES_MAX, WRITE_PARAMETERS_MAX};
 pub use plan::{Verb, WritePlan};
-pub use scope::Rights;
 pub use row_program::Arguments;
+pub use scope::Rights;
 pub use text::{StatementKind, split_statements};

@@ -32,7 +32,9 @@ fn groups(text: &str) -> Option<Vec<(Range<usize>, usize)>> {
             (start, counted) = (None, last.tokens);
         }
         if !goes_on {
-            return next.is_none_or(|own| own.is_among(&["on", "returning", ";"])).then_some(groups);
+            return next
+                .is_none_or(|own| own.is_among(&["on", "returning", ";"]))
+                .then_some(groups);
         }
     }
 }

@@ -3,15 +3,15 @@
 use super::pieces::{WRITE_PARAMETERS_MAX, pieces};
 use super::plan::{OnConflict, Set, Values, Verb, Work, WritePlan};
 use super::scope::{Rights, Scope, Shared};
-use crate::write_syntax::declared;
-use crate::write_syntax::{
-    Action, Change, Conflict, Rows, Write, is_default, names_of, positions, targets,
-};
 use crate::depth::on_own_stack;
 use crate::error::{Result, excerpt, refuse_as};
 use crate::lower::{Context, Postgres};
 use crate::sample::Samples;
 use crate::statement::{Planning, Statement};
+use crate::write_syntax::declared;
+use crate::write_syntax::{
+    Action, Change, Conflict, Rows, Write, is_default, names_of, positions, targets,
+};
 use isotherm_pgtypes::{Description, PgError, Scalar, SqlState};
 use isotherm_schema::Table;
 use isotherm_types::Timestamp;
@@ -144,7 +144,8 @@ fn check_target(target: &ConflictTarget, table: &Table) -> Result<()> {
             if matches!(&name.0[..], [only] if only.as_ident().is_some_and(|it| it.value == own)) {
                 return Ok(());
             }
-            let why = format!("constraint {} is not the primary key, which is {own}", excerpt(name));
+            let why =
+                format!("constraint {} is not the primary key, which is {own}", excerpt(name));
             refuse_as(SqlState::UNDEFINED_OBJECT, why)
         }
     }
@@ -181,11 +182,10 @@ impl Parsed<'_> {
             }
             (_, Action::Change { from, .. })
                 if !from.is_empty()
-                    && returning
-                        .iter()
-                        .any(|own| matches!(own, SelectItem::Wildcard(_))) =>
+                    && returning.iter().any(|own| matches!(own, SelectItem::Wildcard(_))) =>
             {
-                let why = format!("RETURNING can only use the table that is changed: write {called}.*");
+                let why =
+                    format!("RETURNING can only use the table that is changed: write {called}.*");
                 return refuse_as(SqlState::FEATURE_NOT_SUPPORTED, why);
             }
             (returned, _) => returned?,
@@ -233,7 +233,8 @@ impl Parsed<'_> {
         fit(&mut targets, !names.is_empty(), rows[0].len())?;
         let first = shared.values(&targets, rows);
         // Only the source can run a subquery.
-        if self.write.with.is_some() || first.is_err() && rows.len() == 1 && self.further.is_empty() {
+        if self.write.with.is_some() || first.is_err() && rows.len() == 1 && self.further.is_empty()
+        {
             self.describe_source(shared)?;
             let given = targets.into_iter().zip(&rows[0]).filter(|(_, own)| !is_default(own));
             return Ok((given.map(|(at, _)| at).collect(), Vec::new()));
@@ -264,7 +265,12 @@ impl Parsed<'_> {
     }
 
     /// `called` is the name of the table, if it is the only one.
-    fn change(&self, change: &Change, called: Option<&str>, shared: &mut Shared<'_>) -> Result<Work> {
+    fn change(
+        &self,
+        change: &Change,
+        called: Option<&str>,
+        shared: &mut Shared<'_>,
+    ) -> Result<Work> {
         let set = set_of(change, shared.table)?;
         // The source can do more, and has the last word on mistakes.
         let own = called.and_then(|name| Scope::new(shared, &[name]).assignments(change).ok());

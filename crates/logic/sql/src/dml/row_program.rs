@@ -10,9 +10,9 @@ use crate::planner::{Planned, plan};
 use crate::stages::{Block, Stages};
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, SqlState, Zone};
-use isotherm_plan::{Fold, Sink};
 use isotherm_plan::sink::{MEMORY_MAX, decode_row};
 use isotherm_plan::value::{Time, Value};
+use isotherm_plan::{Fold, Sink};
 
 /// The memory of an expression of a plan, with its label.
 const EXPR_BYTES: usize = 160;
@@ -90,7 +90,11 @@ impl Input {
 
 impl RowProgram {
     /// Plans `outputs` for the rows that meet the `conditions`. The graph is that of the `stages`.
-    pub fn new(stages: &mut Stages, outputs: &[NodeId], conditions: Vec<Condition>) -> Result<Self> {
+    pub fn new(
+        stages: &mut Stages,
+        outputs: &[NodeId],
+        conditions: Vec<Condition>,
+    ) -> Result<Self> {
         let (graph, mut computed) = (&mut stages.graph, IndexSet::new());
         let output = |id: &NodeId| match Input::of(graph, *id) {
             Some(input) => Output::Input(input),

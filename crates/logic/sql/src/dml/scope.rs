@@ -1,7 +1,6 @@
 //! Lowers the expressions that a write evaluates itself, over the rows that it has in hand.
 
 use super::row_program::RowProgram;
-use crate::write_syntax::{Change, is_default};
 use crate::bind::output_name;
 use crate::condition::Condition;
 use crate::error::{Result, excerpt, refuse_as, unsupported};
@@ -10,11 +9,14 @@ use crate::kinds::{self, is_integer, is_text};
 use crate::lower::{Context, Lowering, Relation};
 use crate::stages::Stages;
 use crate::statement::Statement;
+use crate::write_syntax::{Change, is_default};
 use isotherm_pgtypes::{Column, PgError, SqlState, Type};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_schema::Table;
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
-use sqlparser::ast::{Expr, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions};
+use sqlparser::ast::{
+    Expr, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
+};
 use std::collections::HashMap;
 use std::mem::take;
 
@@ -82,7 +84,10 @@ impl<'s, 'a> Scope<'s, 'a> {
     }
 
     /// Lowers the values for the columns at these positions, apart from `DEFAULT`.
-    fn assigned<'e>(&mut self, all: impl Iterator<Item = (usize, &'e Expr)>) -> Result<Vec<NodeId>> {
+    fn assigned<'e>(
+        &mut self,
+        all: impl Iterator<Item = (usize, &'e Expr)>,
+    ) -> Result<Vec<NodeId>> {
         let columns = &self.shared.table.declaration().columns;
         let lower = |(at, expr): (usize, &Expr)| {
             let id = self.lowering.labelled(expr)?;
@@ -93,7 +98,8 @@ impl<'s, 'a> Scope<'s, 'a> {
 
     /// One program for all `rows` of `VALUES`, whose values are for the columns at `positions`.
     pub fn values(&mut self, positions: &[usize], rows: &[Vec<Expr>]) -> Result<RowProgram> {
-        let outputs = self.assigned(rows.iter().flat_map(|row| positions.iter().copied().zip(row)))?;
+        let outputs =
+            self.assigned(rows.iter().flat_map(|row| positions.iter().copied().zip(row)))?;
         self.program(&outputs, Vec::new())
     }
 

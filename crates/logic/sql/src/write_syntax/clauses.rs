@@ -24,9 +24,16 @@ pub(crate) struct Write {
 }
 
 pub(crate) enum Action {
-    Insert { columns: Vec<Ident>, rows: Rows, on_conflict: Option<Box<Conflict>> },
+    Insert {
+        columns: Vec<Ident>,
+        rows: Rows,
+        on_conflict: Option<Box<Conflict>>,
+    },
     /// `DELETE` has no assignments.
-    Change { change: Box<Change>, from: Vec<TableWithJoins> },
+    Change {
+        change: Box<Change>,
+        from: Vec<TableWithJoins>,
+    },
 }
 
 pub(crate) enum Rows {
@@ -127,7 +134,9 @@ fn rows(source: Option<Box<Query>>) -> Rows {
 }
 
 /// The name and the alias of the table that `UPDATE` or `DELETE` changes.
-fn target(TableWithJoins { relation, joins }: TableWithJoins) -> Result<(ObjectName, Option<Ident>)> {
+fn target(
+    TableWithJoins { relation, joins }: TableWithJoins,
+) -> Result<(ObjectName, Option<Ident>)> {
     match relation {
         TableFactor::Table {
             name,

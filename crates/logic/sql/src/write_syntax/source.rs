@@ -29,7 +29,10 @@ pub(crate) struct Source {
 pub(crate) fn declared<'c>(name: &str, context: &'c Context) -> Result<&'c Table> {
     let is_within = |own: &&Table| own.key().within(&context.namespace).is_some();
     if context.tables.readable(name).filter(is_within).is_none() {
-        return Err(missing_declaration(name, &[&context.namespace, name.as_bytes(), b"/"].concat()));
+        return Err(missing_declaration(
+            name,
+            &[&context.namespace, name.as_bytes(), b"/"].concat(),
+        ));
     }
     Ok(context.tables.writable(name)?)
 }

@@ -3,9 +3,9 @@
 use super::call::fail;
 use super::draft::{DRAFT_BYTES_MAX, Draft};
 use super::options::Written;
-use crate::own_rows::{OwnRow, OwnRows};
 use crate::error::GatewayError;
 use crate::execute::{Gateway, ReadMemory};
+use crate::own_rows::{OwnRow, OwnRows};
 use crate::sql::{SqlRequest, SqlRun};
 use crate::typed::TypedResult;
 use futures::future::BoxFuture;
@@ -175,14 +175,19 @@ impl Block {
     }
 
     /// Takes all changes of a statement, or none.
-    pub(super) fn add(&mut self, gateway: &Gateway, mut draft: Draft) -> Result<Written, GatewayError> {
+    pub(super) fn add(
+        &mut self,
+        gateway: &Gateway,
+        mut draft: Draft,
+    ) -> Result<Written, GatewayError> {
         draft.own = None;
         if draft.rows.is_empty() {
             self.check_scans(self.has_writes())?;
             return Ok(draft.written(None));
         }
         self.check_scans(true)?;
-        let merged = take(&mut draft.rows).into_iter().map(|(key, row)| row.after(self.rows.get(&key)));
+        let merged =
+            take(&mut draft.rows).into_iter().map(|(key, row)| row.after(self.rows.get(&key)));
         let merged = Vec::from_iter(merged);
         let new = merged.iter().filter(|own| !self.rows.contains_key(&own.change.key)).count();
         let bytes: usize = merged.iter().map(OwnRow::size_bytes).sum();
@@ -209,7 +214,8 @@ impl Block {
     }
 
     pub(super) fn check_scans(&self, has_writes: bool) -> Result<(), GatewayError> {
-        let is_refused = self.isolation == Isolation::Serializable && self.has_scanned && has_writes;
+        let is_refused =
+            self.isolation == Isolation::Serializable && self.has_scanned && has_writes;
         if is_refused { not_serializable() } else { Ok(()) }
     }
 
@@ -228,7 +234,10 @@ impl Block {
         match self.rows.values().find(|own| words.contains(&*own.change.table)) {
             Some(OwnRow { change, .. }) => fail(
                 SqlState::FEATURE_NOT_SUPPORTED,
-                format!("{tag} cannot follow a write to {} in a transaction: commit first", change.table),
+                format!(
+                    "{tag} cannot follow a write to {} in a transaction: commit first",
+                    change.table
+                ),
             ),
             None => Ok(()),
         }
@@ -253,7 +262,9 @@ impl Gateway {
         block: &'a mut Block,
         sender: &'a Principal,
     ) -> BoxFuture<'a, Result<TypedResult, GatewayError>> {
-        Box::pin(async move { self.typed_result(self.begin_in_block(request, block, sender).await?) })
+        Box::pin(
+            async move { self.typed_result(self.begin_in_block(request, block, sender).await?) },
+        )
     }
 
     pub(super) async fn begin_in_block(
@@ -275,7 +286,9 @@ impl Gateway {
             if tables.counter(name).is_some_and(|(table, _)| block.has_written(table.name())) {
                 return fail(
                     SqlState::FEATURE_NOT_SUPPORTED,
-                    format!("the counter {name} counts the writes of this transaction only at its end: commit first, or sum its table"),
+                    format!(
+                        "the counter {name} counts the writes of this transaction only at its end: commit first, or sum its table"
+                    ),
                 );
             }
         }

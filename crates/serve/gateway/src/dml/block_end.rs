@@ -49,7 +49,8 @@ impl Gateway {
                 change => commit.changes.push(change.clone()),
             }
         }
-        let made_by = block.rows.values().map(|own| ((&*own.change.table, own.tables.digest()), &own.tables));
+        let made_by =
+            block.rows.values().map(|own| ((&*own.change.table, own.tables.digest()), &own.tables));
         let (made_by, mut attempts) = (BTreeMap::from_iter(made_by), Attempts::new(self));
         loop {
             let tables = self.tables_for_writes().await?;
@@ -98,7 +99,11 @@ impl Gateway {
                 match then.next().await {
                     Ok(Some(Some(_))) => return Err(changed(key, false)),
                     // A driver can keep a block open for days before it writes.
-                    Err(error) if error.kind == ErrorKind::SnapshotTooOld && !block.keeps_snapshot() => break,
+                    Err(error)
+                        if error.kind == ErrorKind::SnapshotTooOld && !block.keeps_snapshot() =>
+                    {
+                        break;
+                    }
                     outcome => drop(outcome?),
                 }
             }

@@ -1,10 +1,10 @@
 //! What all kinds of writes share: their commits, and what happens between their attempts.
 
 use super::options::{Progress, WriteOptions};
-use crate::row_queues::Slot;
 use crate::contention::{Conflict, Contention};
 use crate::error::GatewayError;
 use crate::execute::Gateway;
+use crate::row_queues::Slot;
 use isotherm_client::ErrorKind;
 use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_schema::Tables;
@@ -30,7 +30,10 @@ pub(super) enum Setback {
     /// Other declarations are in force.
     Outdated,
     /// This row has changed since it was read.
-    Conflict { key: Key, is_written: bool },
+    Conflict {
+        key: Key,
+        is_written: bool,
+    },
 }
 
 impl From<GatewayError> for Setback {
@@ -127,7 +130,8 @@ impl Attempts {
             // With one slot at a time, no two statements wait for each other.
             self.slot = None;
             let slot = timeout_at(self.deadline, gateway.row_queues.take(key)).await;
-            let why = "too many statements wait for the same row, and nothing was written: try again";
+            let why =
+                "too many statements wait for the same row, and nothing was written: try again";
             self.slot = Some(slot.map_err(|_| GatewayError::busy(why))?);
             self.began = Instant::now();
         }

@@ -75,7 +75,10 @@ impl CopyIn {
     }
 
     /// Takes a few rows, each with its line. After an error the copy has ended.
-    pub fn push(&mut self, rows: Vec<(u64, Vec<Value>)>) -> BoxFuture<'_, Result<(), GatewayError>> {
+    pub fn push(
+        &mut self,
+        rows: Vec<(u64, Vec<Value>)>,
+    ) -> BoxFuture<'_, Result<(), GatewayError>> {
         Box::pin(async move {
             let outcome = self.take_rows(rows).await;
             outcome.map_err(|own| with_note(own.into(), self.options.progress.note()))

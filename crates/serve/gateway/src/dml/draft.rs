@@ -2,11 +2,11 @@
 
 use super::call::{Call, Setback, fail};
 use super::options::{IN_PARTS_SETTING, Written};
-use crate::own_rows::{OwnRow, OwnRows};
 use super::prepared::Planned;
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::{Gateway, ReadMemory};
+use crate::own_rows::{OwnRow, OwnRows};
 use crate::request::{Access, GetMany, KeyUse};
 use crate::statement_text::off_thread;
 use isotherm_pgtypes::{ErrorField, PgError, SqlState};
@@ -60,7 +60,9 @@ impl Run {
     pub fn at_line(&self, error: PgError, line: u64) -> PgError {
         match line {
             0 => error,
-            _ => error.with(ErrorField::Context, format!("COPY {}, line {line}", self.planned.table)),
+            _ => {
+                error.with(ErrorField::Context, format!("COPY {}, line {line}", self.planned.table))
+            }
         }
     }
 
@@ -107,7 +109,17 @@ pub(super) struct Draft {
 impl Draft {
     pub fn new(gateway: &Gateway, run: Arc<Run>, own: Option<Arc<OwnRows>>) -> Self {
         let (rows, returned, memory) = (OwnRows::new(), Vec::new(), gateway.read_memory());
-        Self { run, snapshot: None, own, rows, count: 0, returned, returned_bytes: 0, bytes: 0, memory }
+        Self {
+            run,
+            snapshot: None,
+            own,
+            rows,
+            count: 0,
+            returned,
+            returned_bytes: 0,
+            bytes: 0,
+            memory,
+        }
     }
 
     pub fn count(&self) -> u64 {
@@ -126,7 +138,12 @@ impl Draft {
     }
 
     /// Decides about a candidate whose key has the `stored` row.
-    fn add(&mut self, line: u64, candidate: &Candidate, stored: Option<OldRow>) -> Result<(), Setback> {
+    fn add(
+        &mut self,
+        line: u64,
+        candidate: &Candidate,
+        stored: Option<OldRow>,
+    ) -> Result<(), Setback> {
         let (run, key) = (self.run.clone(), &candidate.key);
         let plan = &run.planned.plan;
         let current = match (self.rows.get(key), self.of_block(key)) {
@@ -157,7 +174,9 @@ impl Draft {
             Effect::Duplicate => return Err(self.duplicate(key)),
             Effect::Outdated => {
                 let why = "a row has changed since the snapshot of the statement, which reads more than that row";
-                return Err(GatewayError::Statement(SqlState::SERIALIZATION_FAILURE.error(why)).into());
+                return Err(
+                    GatewayError::Statement(SqlState::SERIALIZATION_FAILURE.error(why)).into()
+                );
             }
             Effect::Written(new, returned) => (new, returned),
         };
@@ -254,7 +273,8 @@ impl Call<'_> {
             Authorized::precheck(&uses, self.sender)?;
             let at = if let Reading::At(at) = reading { Some(at) } else { None };
             let keys = keys().filter(|key| draft.of_block(key).is_none()).collect();
-            reader = Some(self.gateway.read_rows(Authorized::new(GetMany { keys, at }, self.sender)?));
+            reader =
+                Some(self.gateway.read_rows(Authorized::new(GetMany { keys, at }, self.sender)?));
         }
         let mut next = places.start;
         while next < places.end && draft.bytes < bytes_max {
@@ -262,12 +282,15 @@ impl Call<'_> {
             while next < places.end && stored.len() < STEP_ROWS && bytes < STEP_BYTES {
                 let candidate = &candidates[next].1;
                 let row = match &mut reader {
-                    Some(reader) if draft.of_block(&candidate.key).is_none() => reader.next().await?,
+                    Some(reader) if draft.of_block(&candidate.key).is_none() => {
+                        reader.next().await?
+                    }
                     _ => None,
                 };
                 // A slice would keep the whole response in memory.
-                let row = row.flatten().map(|own| {
-                    OldRow { value: bytes::Bytes::copy_from_slice(&own.value), ..own.into() }
+                let row = row.flatten().map(|own| OldRow {
+                    value: bytes::Bytes::copy_from_slice(&own.value),
+                    ..own.into()
                 });
                 bytes += candidate.size_bytes() + row.as_ref().map_or(0, |own| own.value.len());
                 stored.push(row);
@@ -330,7 +353,8 @@ pub(super) fn setback_of(
         (Refusal::GuardChanged(at), _) => {
             Setback::Conflict { key: commit.guards[*at].key.clone(), is_written: false }
         }
-        (Refusal::Changed(_), Some(row)) | (Refusal::Duplicate(_), Some(row @ OwnRow { must_be_new: false, .. })) => {
+        (Refusal::Changed(_), Some(row))
+        | (Refusal::Duplicate(_), Some(row @ OwnRow { must_be_new: false, .. })) => {
             Setback::Conflict { key: row.change.key.clone(), is_written: true }
         }
         _ => GatewayError::Statement(refusal.error(tables, commit)).into(),

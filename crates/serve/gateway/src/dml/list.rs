@@ -23,7 +23,9 @@ impl Call<'_> {
     fn typed(self, values: &[Value], types: &[Type]) -> Result<Vec<Datum>, GatewayError> {
         if values.len() != types.len() {
             let (given, used) = (values.len(), types.len());
-            let why = format!("the number of parameters is {used} in the statement, but {given} in the request");
+            let why = format!(
+                "the number of parameters is {used} in the statement, but {given} in the request"
+            );
             return fail(SqlState::UNDEFINED_PARAMETER, why);
         }
         let zone = self.options.zone.as_deref().map_or_else(|| Ok(Zone::default()), Zone::named);
@@ -32,7 +34,12 @@ impl Call<'_> {
             Some(text) => decode(*kind, WireFormat::Text, &text, &zone),
             None => Ok(Datum::NULL),
         };
-        values.iter().zip(types).map(typed).collect::<Result<_, _>>().map_err(GatewayError::Statement)
+        values
+            .iter()
+            .zip(types)
+            .map(typed)
+            .collect::<Result<_, _>>()
+            .map_err(GatewayError::Statement)
     }
 
     async fn write(
@@ -88,7 +95,11 @@ impl Call<'_> {
         Ok(Written { command, tag, count, columns, rows, notices, at: None, memory })
     }
 
-    async fn attempt_list(self, all: &[Listed], block: &mut Block) -> Result<Vec<Written>, Setback> {
+    async fn attempt_list(
+        self,
+        all: &[Listed],
+        block: &mut Block,
+    ) -> Result<Vec<Written>, Setback> {
         let (mut results, mut kept) = (Vec::<Written>::new(), 0);
         for one in all {
             let written = match StatementKind::of(&one.0) {
@@ -133,7 +144,9 @@ impl Gateway {
                 let mut block = Block::new(Isolation::RepeatableRead);
                 match call.attempt_list(&statements, &mut block).await {
                     Ok(results) => return Ok(results),
-                    Err(setback) if block.what_stays(0).is_some() => return Err(block.failure(setback)),
+                    Err(setback) if block.what_stays(0).is_some() => {
+                        return Err(block.failure(setback));
+                    }
                     Err(setback) => {
                         drop(block);
                         attempts.again(self, setback).await?;

@@ -96,6 +96,12 @@ impl Parts {
 
     pub fn written(&self) -> Written {
         let (verb, count) = (self.run.planned.plan.verb(), self.count);
-        Written { command: verb.name(), tag: verb.tag(count), count, at: self.at, ..Written::default() }
+        Written {
+            command: verb.name(),
+            tag: verb.tag(count),
+            count,
+            at: self.at,
+            ..Written::default()
+        }
     }
 }

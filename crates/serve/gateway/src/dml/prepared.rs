@@ -133,7 +133,8 @@ impl Call<'_> {
     }
 
     async fn plan(self, sql: &Arc<str>, context: Context) -> Result<Arc<Planned>, Setback> {
-        let memory = self.gateway.tree_memory(sql, PLANNING_BYTES_PER_CHARACTER * sql.len()).await?;
+        let memory =
+            self.gateway.tree_memory(sql, PLANNING_BYTES_PER_CHARACTER * sql.len()).await?;
         let (sql, sender) = (sql.clone(), self.sender.clone());
         let planning = off_thread(move || {
             let (_memory, rights) = (memory, Visibility { context: &context, sender: &sender });
@@ -193,7 +194,11 @@ impl Call<'_> {
         Ok(planned)
     }
 
-    async fn prepare(self, sql: Arc<str>, types: Vec<Option<Type>>) -> Result<Prepared, GatewayError> {
+    async fn prepare(
+        self,
+        sql: Arc<str>,
+        types: Vec<Option<Type>>,
+    ) -> Result<Prepared, GatewayError> {
         if StatementKind::of(&sql) == StatementKind::Definition {
             let (memory, text) = (self.gateway.tree_memory(&sql, 0).await?, sql.clone());
             let parsing = off_thread(move || Ok((super::statement::definition_tag(&text), memory)));
@@ -221,7 +226,8 @@ impl Gateway {
     ) -> BoxFuture<'a, Result<PreparedWrite, GatewayError>> {
         Box::pin(async move {
             Authorized::precheck(&Now, sender)?;
-            let prepared = Call { gateway: self, options, sender }.prepare(sql.into(), types).await?;
+            let prepared =
+                Call { gateway: self, options, sender }.prepare(sql.into(), types).await?;
             Ok(PreparedWrite(prepared.into()))
         })
     }

@@ -48,7 +48,11 @@ struct Source {
 }
 
 impl Source {
-    async fn next(&mut self, call: Call<'_>, run: &Arc<Run>) -> Result<Option<Candidates>, Setback> {
+    async fn next(
+        &mut self,
+        call: Call<'_>,
+        run: &Arc<Run>,
+    ) -> Result<Option<Candidates>, Setback> {
         let Some(rows) = self.query.next_rows(|rows| rows).await? else { return Ok(None) };
         let (run, mut last, is_short) = (run.clone(), self.last.take(), rows.len() <= INLINE_ROWS);
         let convert = move || -> Result<_, PgError> {
@@ -82,7 +86,8 @@ impl Bound<'_> {
             ..=INLINE_TEXT_BYTES => candidates(),
             _ => self.call.compute(candidates).await?,
         };
-        let numbered = |all: Vec<Candidate>| Arc::new(all.into_iter().map(|own| (0, own)).collect());
+        let numbered =
+            |all: Vec<Candidate>| Arc::new(all.into_iter().map(|own| (0, own)).collect());
         Ok((run, candidates?.map(numbered)))
     }
 
@@ -186,7 +191,8 @@ impl Bound<'_> {
             let source = self.source(&run, Some(&mut *block)).await?;
             return Ok(block.add(self.call.gateway, self.drain(source, draft).await?)?);
         };
-        let (draft, _) = self.call.fill(draft, (&all, 0..all.len()), Reading::At(at), usize::MAX).await?;
+        let (draft, _) =
+            self.call.fill(draft, (&all, 0..all.len()), Reading::At(at), usize::MAX).await?;
         if !run.planned.plan.skips_duplicates() || block.keeps_snapshot() {
             for (_, own) in all.iter().filter(|(_, own)| !draft.rows.contains_key(&own.key)) {
                 block.note_read(self.call.gateway, &own.key, at);
@@ -195,13 +201,18 @@ impl Bound<'_> {
         Ok(block.add(self.call.gateway, draft)?)
     }
 
-    async fn run(self, mut block: Option<(&mut Block, Timestamp)>) -> Result<Written, GatewayError> {
+    async fn run(
+        self,
+        mut block: Option<(&mut Block, Timestamp)>,
+    ) -> Result<Written, GatewayError> {
         let Call { gateway, options, .. } = self.call;
         let mut attempts = Attempts::new(gateway);
         loop {
             let tables = gateway.tables_for_writes().await?;
             let outcome = match &mut block {
-                Some((block, at)) => Box::pin(self.attempt_in_block(&tables, (&mut **block, *at))).await,
+                Some((block, at)) => {
+                    Box::pin(self.attempt_in_block(&tables, (&mut **block, *at))).await
+                }
                 None => self.attempt_alone(&tables, &mut attempts).await,
             };
             let setback = match outcome {
@@ -226,11 +237,14 @@ impl Call<'_> {
         (sql, tag): (&str, &'static str),
         mut block: Option<&mut Block>,
     ) -> Result<Written, GatewayError> {
-        let Call { gateway, options: WriteOptions { zone, namespace, progress, .. }, sender } = self;
+        let Call { gateway, options: WriteOptions { zone, namespace, progress, .. }, sender } =
+            self;
         block.iter().try_for_each(|block| block.admit_definition(sql, tag))?;
         drop(progress.begin_commit()?);
         progress.begin_definition();
-        let defining = async { fail::<Vec<String>>(SqlState::FEATURE_NOT_SUPPORTED, format!("{zone:?} {namespace:?}")) };
+        let defining = async {
+            fail::<Vec<String>>(SqlState::FEATURE_NOT_SUPPORTED, format!("{zone:?} {namespace:?}"))
+        };
         let outcome = gateway.listed(sql, sender, defining).await;
         progress.end_definition(outcome.is_ok());
         let mut notices = outcome?;

@@ -29,10 +29,10 @@ mod watch;
 mod write;
 
 pub use bulk::Bulk;
-pub use isotherm_gateway::{Conflict, Contention};
 pub use database::{Database, may_write};
 pub use draft::Draft;
 pub use error::{error_reply, is_not_applied, is_too_large, is_violation};
+pub use isotherm_gateway::{Conflict, Contention};
 pub use limits::{TIMEOUT, check_read_bytes};
 pub use plan::{Ops, Plan};
 pub use read::{read_all, read_group, read_one};

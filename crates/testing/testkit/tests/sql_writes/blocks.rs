@@ -41,7 +41,8 @@ async fn block_reads_its_own_writes(one: &mut Wire, other: &mut Wire) {
 async fn commit_fails_if_a_guarded_row_has_changed(one: &mut Wire, other: &mut Wire) {
     const ROW: &str = "WHERE customer = 'b' AND id = 'x'";
     const NEW: &str = "INSERT INTO uses VALUES ('b', 'y', 1)";
-    let (read, update) = (format!("SELECT * FROM uses {ROW}"), format!("UPDATE uses SET units = 2 {ROW}"));
+    let (read, update) =
+        (format!("SELECT * FROM uses {ROW}"), format!("UPDATE uses SET units = 2 {ROW}"));
     let absent = "SELECT * FROM uses WHERE customer = 'b' AND id = 'z'";
     let third = "INSERT INTO uses VALUES ('b', 'z', 1)";
     for (before, beside, after, code) in [
@@ -60,7 +61,9 @@ async fn commit_fails_if_a_guarded_row_has_changed(one: &mut Wire, other: &mut W
         ("SELECT sum(units) FROM uses", &update, NEW, None),
         (&read, &update, "", None),
     ] {
-        other.rows("DELETE FROM uses WHERE customer = 'b'; INSERT INTO uses VALUES ('b', 'x', 1)").await;
+        other
+            .rows("DELETE FROM uses WHERE customer = 'b'; INSERT INTO uses VALUES ('b', 'x', 1)")
+            .await;
         one.rows(&format!("BEGIN; {before}")).await;
         other.rows(beside).await;
         one.rows(after).await;
@@ -75,7 +78,10 @@ async fn commit_fails_if_a_guarded_row_has_changed(one: &mut Wire, other: &mut W
 }
 
 async fn rollback_tells_that_a_declaration_stays(one: &mut Wire) {
-    one.rows("BEGIN; CREATE TABLE kept (id text PRIMARY KEY); INSERT INTO kept VALUES ('a'); COMMIT").await;
+    one.rows(
+        "BEGIN; CREATE TABLE kept (id text PRIMARY KEY); INSERT INTO kept VALUES ('a'); COMMIT",
+    )
+    .await;
     one.rows("BEGIN; INSERT INTO kept VALUES ('b'); SAVEPOINT s").await;
     one.refuses("TRUNCATE kept", "0A000").await;
     one.rows("ROLLBACK TO s; CREATE TABLE stays (id text PRIMARY KEY)").await;
@@ -86,7 +92,10 @@ async fn rollback_tells_that_a_declaration_stays(one: &mut Wire) {
 pub async fn check(cluster: &ProcessCluster) {
     let mut one = connect(cluster, Member::Node(0)).await;
     let mut other = connect(cluster, Member::Node(1)).await;
-    one.rows("CREATE TABLE uses (customer text, id text, units bigint, PRIMARY KEY (customer, id))").await;
+    one.rows(
+        "CREATE TABLE uses (customer text, id text, units bigint, PRIMARY KEY (customer, id))",
+    )
+    .await;
     one.rows("CREATE COUNTER used ON uses (customer) SUM (units) MAX 100").await;
     block_reads_its_own_writes(&mut one, &mut other).await;
     commit_fails_if_a_guarded_row_has_changed(&mut one, &mut other).await;

@@ -17,7 +17,11 @@ pub fn check(cluster: &ProcessCluster) {
          BEGIN; INSERT INTO todo VALUES (1, 'a;b'), (2, 'c'); SELECT count(*) AS n FROM todo; COMMIT;
          BEGIN; DELETE FROM todo; ROLLBACK;",
     );
-    assert_eq!((done.code, done.out.as_str()), (0, "CREATE TABLE\nINSERT 0 2\n n\n 2\n"), "{done:?}");
+    assert_eq!(
+        (done.code, done.out.as_str()),
+        (0, "CREATE TABLE\nINSERT 0 2\n n\n 2\n"),
+        "{done:?}"
+    );
     for (input, code) in [
         ("BEGIN; DELETE FROM todo;", 2),
         ("BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM todo; COMMIT;", 2),
@@ -27,7 +31,11 @@ pub fn check(cluster: &ProcessCluster) {
         assert_eq!(piped(input).code, code, "{input}");
     }
     assert_eq!(script.run(&["sql", "--at=-1ms", "DELETE FROM todo"]).code, 2);
-    let done = script.run(&["sql", "-ojson", "--param=1", "DELETE FROM todo WHERE id >= $1 RETURNING *"]);
+    let done =
+        script.run(&["sql", "-ojson", "--param=1", "DELETE FROM todo WHERE id >= $1 RETURNING *"]);
     let rows = json!([[1, "a;b"], [2, "c"]]);
-    assert_eq!(done.json(), json!({"command": "DELETE", "count": 2, "columns": ["id", "task"], "rows": rows}));
+    assert_eq!(
+        done.json(),
+        json!({"command": "DELETE", "count": 2, "columns": ["id", "task"], "rows": rows})
+    );
 }

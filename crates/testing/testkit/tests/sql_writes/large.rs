@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const TOTALS: &str = "SELECT count(*), sum(n) FROM bulk";
 
 async fn ten_thousand_rows_are_atomic(client: &Client) {
-    let rows = Vec::from_iter((10_000..20_000).map(|id| format!("({id}, {}, 1, '{id:x<60}')", id % 7)));
+    let rows =
+        Vec::from_iter((10_000..20_000).map(|id| format!("({id}, {}, 1, '{id:x<60}')", id % 7)));
     run(client, "INSERT INTO bulk VALUES (19999, 0, 0)").await;
     let insert = format!("INSERT INTO bulk VALUES {}", rows.join(","));
     refused(client, &insert, "23505").await;
@@ -32,7 +33,8 @@ async fn parts_change_each_row_once_beside_a_writer(client: &Client) {
         let mut count = 0;
         while !has_ended.load(Ordering::Relaxed) {
             let id = 10_000 + count * 997 % 10_000;
-            count += run(client, &format!("UPDATE bulk SET n = n + 100 WHERE id = {id}")).await.count;
+            count +=
+                run(client, &format!("UPDATE bulk SET n = n + 100 WHERE id = {id}")).await.count;
         }
         count
     };
@@ -47,8 +49,12 @@ async fn interrupted_parts_say_where_to_go_on(client: &Client) {
     let error = client.execute_sql_in_parts(failing, |_| {}).await.unwrap_err();
     assert_eq!((error.kind, error.sqlstate()), (ErrorKind::Indeterminate, Some("23514")));
     let changed = answer(client, "SELECT count(*) FROM bulk WHERE n % 100 = 4").await;
-    assert!(changed != "0" && error.message.contains(&format!(" {changed} rows are written")), "{error}");
-    let key = error.message.split("_key > '").nth(1).and_then(|rest| rest.split('\'').next()).unwrap();
+    assert!(
+        changed != "0" && error.message.contains(&format!(" {changed} rows are written")),
+        "{error}"
+    );
+    let key =
+        error.message.split("_key > '").nth(1).and_then(|rest| rest.split('\'').next()).unwrap();
     let rest = format!("UPDATE bulk SET n = n + 1 WHERE _key > '{key}'");
     client.execute_sql_in_parts(rest.as_str(), |_| {}).await.unwrap();
     assert_eq!(answer(client, "SELECT count(*) FROM bulk WHERE n % 100 = 4").await, "10001");

@@ -73,11 +73,20 @@ async fn increments_of_many_clients_all_count(client: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 async fn sql_writes_are_atomic_alone_in_blocks_and_in_each_part() {
     let env = [("ISOTHERM_MEMORY_BYTES".to_owned(), (512 << 20).to_string())].into();
-    let options = ClusterOptions { nodes: 2, replicas: 1, ranges: 1, postgres: true, env, ..ClusterOptions::default() };
+    let options = ClusterOptions {
+        nodes: 2,
+        replicas: 1,
+        ranges: 1,
+        postgres: true,
+        env,
+        ..ClusterOptions::default()
+    };
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     let meta = cluster.meta_addresses();
-    let client = Client::connect(ClientOptions { meta, timeout: TIMEOUT, ..ClientOptions::default() }).unwrap();
+    let client =
+        Client::connect(ClientOptions { meta, timeout: TIMEOUT, ..ClientOptions::default() })
+            .unwrap();
     statement_changes_all_its_rows_or_none(&client).await;
     increments_of_many_clients_all_count(&client).await;
     blocks::check(&cluster).await;
@@ -88,7 +97,8 @@ async fn sql_writes_are_atomic_alone_in_blocks_and_in_each_part() {
 #[tokio::test(flavor = "multi_thread")]
 async fn sql_writes_need_the_rights_to_the_keys_that_they_read_and_write() {
     let dir = tempfile::tempdir().unwrap();
-    let (root, _cluster) = Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
     root.ok("cert create-client ann --write notes/ann/ --read notes/bob/ --ca ca --out ann");
     let (all, ann) = (root.client(), root.acting_as("ann").client());
     let tables = "CREATE TABLE notes (owner text, id text, n bigint, PRIMARY KEY (owner, id));
@@ -111,7 +121,10 @@ async fn sql_writes_need_the_rights_to_the_keys_that_they_read_and_write() {
         "DROP TABLE notes",
     ] {
         let error = ann.execute_sql(Sql::new(sql)).await.expect_err(sql);
-        assert!(error.message.contains("rights") && !error.message.contains("secret"), "{sql}: {error:?}");
+        assert!(
+            error.message.contains("rights") && !error.message.contains("secret"),
+            "{sql}: {error:?}"
+        );
     }
     assert_eq!(answer(&all, "SELECT * FROM notes").await, "ann b 12; bob b 2; eve e 3");
 }
