@@ -39,6 +39,7 @@
 //! seeds --shortages [KIND]        runs lives that lack a quorum, room for intents or disk space
 //! seeds --zones [KIND]            runs lives in which one of three zones has a lasting fault
 //! seeds --transactions            runs short lives with transactions and expiry
+//! seeds --tables                  runs lives in which constraints, counters and bounds change beside writers
 //! seeds --watches                 adds watchers to any of these lives
 //! seeds --frozen-clocks           runs lives in which the lease of a deposed oracle does not end
 //! ```
@@ -74,6 +75,7 @@ mod sleeping;
 mod snapshots;
 mod space;
 mod system;
+mod tables;
 mod timely_reads;
 mod transactions;
 mod watches;
@@ -168,6 +170,9 @@ struct Args {
     /// Instead of the other faults, stop the clocks of the oracle's lease, and depose the leader of the meta service
     #[arg(long, conflicts_with_all = ["events", "situation", "without", "results", "all_kinds", "mistakes", "losses", "shortages", "transactions", "watches"])]
     frozen_clocks: bool,
+    /// Run short lives in which constraints, counters and bounds change beside writers of every kind
+    #[arg(long, conflicts_with_all = ["events", "situation", "without", "results", "all_kinds", "mistakes", "losses", "shortages", "zones", "transactions", "frozen_clocks", "round_trips"])]
+    tables: bool,
     /// Do not end at the first failure: print one line for each
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
@@ -211,6 +216,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         transactions,
         watches,
         frozen_clocks,
+        tables,
         keep_going,
         ..
     } = args;
@@ -224,8 +230,9 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         !(frozen_clocks && (transactions || watches)),
         "this rule has lives of its own: omit --transactions and --watches"
     );
+    let tables = tables || without.is_some_and(|rule| rule.needs_tables());
     let transactions = match without {
-        Some(rule) if has_plot || rule.situation().is_some() => {
+        Some(rule) if has_plot || tables || rule.situation().is_some() => {
             anyhow::ensure!(
                 !transactions,
                 "{} has lives of its own: omit --transactions",
@@ -248,6 +255,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         transactions,
         watches: watches || without.is_some_and(|rule| rule.needs_watches()),
         frozen_clocks,
+        tables,
         has_all_kinds: all_kinds || record.is_some(),
         record,
         keeps_going: keep_going,
@@ -315,6 +323,7 @@ fn main() -> ExitCode {
             (.., Some(shortage), _) => shortages::live(seed, shortage),
             (.., Some(fault)) => zones::live(seed, fault),
             _ if args.frozen_clocks => situations::frozen_clocks::live(seed),
+            _ if args.tables => tables::live(seed),
             _ if args.round_trips => zones::round_trips::live(seed),
             _ if args.transactions => transactions::live(seed),
             _ => life::live(Life { seed, events: args.events, situation: args.situation }),

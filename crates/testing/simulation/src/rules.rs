@@ -48,6 +48,11 @@ impl Rule {
         LEASE_RULES.iter().any(|rule| rule.name == self.name)
     }
 
+    /// Whether it matters only in lives whose declarations change.
+    pub fn needs_tables(&self) -> bool {
+        TABLE_RULES.iter().any(|rule| rule.name == self.name)
+    }
+
     /// The loss that every life has while this rule is broken, if the rule matters only after such a loss.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
@@ -216,8 +221,21 @@ const LEASE_RULES: &[Rule] = &[
     Rule { name: "fresh-votes", switches: &[(Fault::OldVotesConfirm, 1)] },
 ];
 
+/// The rules of checked writes and of counters (ADR 0078, ADR 0079).
+const TABLE_RULES: &[Rule] = &[
+    Rule { name: "row-check", switches: &[(Fault::SkipRowCheck, 1)] },
+    Rule { name: "counted-keys", switches: &[(Fault::PlainCountedWrites, 1)] },
+    Rule { name: "lowered-version", switches: &[(Fault::AcceptOutdatedWrites, 1)] },
+    Rule { name: "commit-version", switches: &[(Fault::CommitAcrossDeclarations, 1)] },
+    Rule { name: "tables-with-timestamps", switches: &[(Fault::TablesByHeartbeat, 1)] },
+    Rule { name: "stamp-version", switches: &[(Fault::StampBeforeDeclarations, 1)] },
+    Rule { name: "refusal-dedup", switches: &[(Fault::RefuseRepeatedWrites, 1)] },
+    Rule { name: "build-difference", switches: &[(Fault::BuildIgnoresWriters, 1)] },
+    Rule { name: "bound-guard", switches: &[(Fault::BoundsNotGuarded, 1)] },
+];
+
 fn all() -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES).chain(LEASE_RULES)
+    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES).chain(LEASE_RULES).chain(TABLE_RULES)
 }
 
 /// Finds the rule `name`. Fails if there is none.

@@ -72,6 +72,8 @@ pub struct Runner {
     pub transactions: bool,
     /// Whether the clocks stand still for the lease of the oracle.
     pub frozen_clocks: bool,
+    /// Whether declarations of tables change beside writers.
+    pub tables: bool,
     /// Whether watchers follow the changes.
     pub watches: bool,
     /// Whether the seed decides the kind of each life, instead of the fields above.
@@ -225,6 +227,9 @@ impl Runner {
         if self.frozen_clocks {
             command.arg("--frozen-clocks");
         }
+        if self.tables {
+            command.arg("--tables");
+        }
         if self.watches {
             command.arg("--watches");
         }
@@ -247,7 +252,7 @@ impl Runner {
         };
         // A life with more events need not fail as well, so the bisection finds a small number, not always the least.
         // A life with a mistake, a loss, a shortage, zones, transactions or frozen clocks has no events to leave out.
-        let is_planned = self.has_kinds() || self.transactions || self.frozen_clocks;
+        let is_planned = self.has_kinds() || self.transactions || self.frozen_clocks || self.tables;
         let events_max = if is_planned { 0 } else { EVENTS_MAX };
         let counts: Vec<_> = (0..events_max).collect();
         let events = counts.get(counts.partition_point(|events| !fails(events))).copied();

@@ -198,3 +198,8 @@ fn leader_that_was_stopped_with_its_clocks_returns_old_values_only_with_leases()
         assert!(output.contains("to a read after a write"), "{rule}: {output}");
     }
 }
+
+#[test]
+fn counters_constraints_and_bounds_hold_beside_changed_declarations() {
+    assert_green(3, &["--tables", "--from", "72000", "--keep-going"]);
+}
