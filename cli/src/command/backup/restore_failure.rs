@@ -84,6 +84,7 @@ impl From<RestoreError> for Failure {
                     format!("{error}: ask an administrator, or leave them out with{flags}"),
                 )
             }
+            RestoreError::RowNeedsAdmin(_) => Self::new(CONDITION, format!("{error}: ask an administrator")),
             RestoreError::OtherTables(_) => with_note(
                 Self::new(CONDITION, error),
                 "--no-tables keeps those of the cluster. For those of the backup, run `isotherm table drop` first, or add --settings.",
@@ -185,6 +186,9 @@ pub fn of_run(error: RunError, chosen: &Place, with_settings: bool) -> Failure {
                 failure.message.push_str("; no setting but the revocations was restored");
             }
             return failure;
+        }
+        RestoreStage::Counters => {
+            "All rows are restored, but some counters cannot be read: build each with `isotherm table check NAME --repair`.".to_owned()
         }
         RestoreStage::Settings => {
             let (what, flag) =

@@ -2,6 +2,7 @@
 
 use super::folder::{self, shown};
 use super::source;
+use super::table_rules::TableRules;
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::Encoding;
@@ -52,6 +53,7 @@ impl fmt::Display for FileLine {
 pub struct Files {
     /// Never empty.
     all: Vec<File>,
+    rules: Option<TableRules>,
 }
 
 /// Adds the columns of a further file. The profile has given each the same type in all files.
@@ -107,7 +109,7 @@ impl Files {
             let suffix = are_several.then(|| format!(" (in {})", shown(&path)).into());
             all.push(File { options, bytes, suffix });
         }
-        Ok(Self { all })
+        Ok(Self { all, rules: None })
     }
 
     pub fn are_several(&self) -> bool {
@@ -117,6 +119,11 @@ impl Files {
     /// The options of the first file. Those of the others differ only in what their paths say.
     pub fn options(&self) -> &Options {
         &self.all[0].options
+    }
+
+    /// Makes bad lines of the rows that `rules` refuse, in all later readings.
+    pub fn set_rules(&mut self, rules: TableRules) {
+        self.rules = Some(rules);
     }
 
     pub fn set_import_id(&mut self, id: u64) {
@@ -154,6 +161,10 @@ impl Files {
         let mut is_open = true;
         for file in &self.all {
             let send = |line: Line| {
+                let line = match &self.rules {
+                    Some(rules) => rules.judge(line),
+                    None => line,
+                };
                 let (number, line) = match line {
                     Line::Bad(number, why) => (number, Line::Bad(number, file.named(&why))),
                     Line::Row(number, ..) => (number, line),

@@ -17,6 +17,7 @@ mod redis;
 mod repeated;
 mod source;
 mod stored_rows;
+mod table_rules;
 mod warm_up;
 
 pub use presplit::presplit;
@@ -39,6 +40,7 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use table_rules::TableRules;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -165,6 +167,9 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
         (None, _) => None,
     };
     import_id.into_iter().for_each(|id| files.set_import_id(id));
+    if let Some(client) = &client {
+        files.set_rules(TableRules::read(client, &args).await?);
+    }
     let mut check = Check::new(&args, &files, encoding, client.as_ref(), table);
     let (checked, found, files) =
         on_thread(move || (check.run(&mut files), check.found, files)).await?;

@@ -22,6 +22,7 @@ mod pieces;
 mod registration;
 pub mod restore;
 mod resume;
+pub mod tables;
 pub mod undo;
 
 pub use begun::BegunBackup;

@@ -52,11 +52,30 @@ impl Gateway {
                 ));
             }
             check_bounds(prefix, &[])?;
+            self.check_uncounted(&KeyRange::prefix(prefix)).await?;
         }
         for prefix in prefixes {
             let (span, mut go_on) = (KeyRange::prefix(&prefix), |_| ControlFlow::Continue(()));
             // It cannot have been stopped.
             let _ = self.client.delete_span(span, DeleteKind::Flush, progress, &mut go_on).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a span that has keys of a table on which a counter depends. Its leader would refuse those only after others are gone.
+    async fn check_uncounted(&self, span: &KeyRange) -> Result<(), GatewayError> {
+        let Some(tables) = self.declarations.enforced() else { return Ok(()) };
+        for table in tables.iter().filter(|table| !tables.groupings(table.name()).is_empty()) {
+            let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else { continue };
+            let mut scan = self.client.scan(ScanOptions { span, keys_only: true, ..ScanOptions::default() });
+            while let Some(page) = scan.next_page().await? {
+                if page.rows.iter().any(|(key, _)| tables.is_counted(key)) {
+                    let name = table.name();
+                    return Err(GatewayError::invalid(format!(
+                        "a counter depends on the rows of the table {name}: remove them with DELETE FROM {name} first"
+                    )));
+                }
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 //!
 //! [`presplit()`] prepares the ranges. A thread reads rows into a [`row_queue`], and a task passes them to a [`BulkWriter`].
 
+mod counted_rows;
 mod delete_span;
 mod presplit;
 pub mod row_queue;

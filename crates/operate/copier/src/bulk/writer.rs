@@ -5,6 +5,8 @@
 //! a key replaces the earlier ones. If a response is lost, the client repeats the batch under the same number
 //! and ranges apply it once, so that a repetition does not restore an old value.
 
+use super::counted_rows::{CountedRows, Row};
+use crate::tables::needs_write_by_table;
 use bytes::Bytes;
 use isotherm_client::values::{Stored, ValueOp, ValueResult};
 use isotherm_client::{Action, ActionResult, BulkPace, Client, ClientError, ErrorKind};
@@ -58,11 +60,9 @@ fn end_of_pause(time: Range<Instant>) -> Instant {
     time.end + ((time.end - time.start) * PAUSE_FACTOR).min(PAUSE_MAX)
 }
 
-type Row = (Key, Bytes, ValueKind, Option<Expiry>);
-
-fn actions(rows: Vec<Row>) -> Vec<Action> {
+fn actions(rows: &[Row]) -> Vec<Action> {
     let mut actions = Vec::with_capacity(rows.len());
-    for (key, value, kind, expiry) in rows {
+    for (key, value, kind, expiry) in rows.iter().cloned() {
         if kind == ValueKind::String {
             actions.push(put(key, value, expiry));
             continue;
@@ -96,6 +96,32 @@ fn check_written(results: Vec<ActionResult>) -> Result<(), ClientError> {
         }
         _ => Ok(()),
     })
+}
+
+/// Writes the rows of a batch. Without `counted`, it writes none by table.
+async fn write_rows(
+    client: &Client,
+    pace: &BulkPace,
+    counted: Option<&CountedRows>,
+    mut rows: Vec<Row>,
+) -> Result<(), ClientError> {
+    loop {
+        if let Some(counted) = counted {
+            rows = Box::pin(counted.write(rows)).await?;
+        }
+        if rows.is_empty() {
+            return Ok(());
+        }
+        match (client.execute_bulk(actions(&rows), pace).await, counted) {
+            // The other ranges may have taken their rows, and take them again.
+            (Err(error), Some(counted)) if needs_write_by_table(&error) => {
+                if !counted.learn(rows.iter().map(|row| &row.0)).await? {
+                    return Err(error);
+                }
+            }
+            (written, _) => return check_written(written?),
+        }
+    }
 }
 
 /// Rows of one request, in the order of their lines.
@@ -151,6 +177,8 @@ pub struct BulkWriter {
     client: Client,
     limits: BatchLimits,
     pace: Arc<BulkPace>,
+    /// `None` in a restore, which builds the counters afterwards.
+    counted: Option<Arc<CountedRows>>,
     /// Only for [`Speed::Gentle`].
     limiter: Option<RateLimiter>,
     workers: Vec<Worker>,
@@ -171,6 +199,7 @@ impl BulkWriter {
         };
         let workers = (0..limits.workers).map(|_| Worker::default()).collect();
         Self {
+            counted: Some(Arc::new(CountedRows::new(client.clone()))),
             client,
             limits,
             pace: Arc::default(),
@@ -180,6 +209,12 @@ impl BulkWriter {
             rows: 0,
             last_line: 0,
         }
+    }
+
+    /// A writer for the rows of a backup. Those of an administrator need not fit their tables.
+    pub fn of_restore(client: Client, speed: Speed, is_admin: bool) -> Self {
+        let pace = if is_admin { BulkPace::of_restore() } else { BulkPace::default() };
+        Self { pace: pace.into(), counted: None, ..Self::new(client, speed) }
     }
 
     /// Number of rows that were written.
@@ -255,7 +290,7 @@ impl BulkWriter {
         }
         let batch = std::mem::take(&mut worker.next);
         worker.sent = Some(batch.first_line);
-        let (client, pace) = (self.client.clone(), self.pace.clone());
+        let (client, pace, counted) = (self.client.clone(), self.pace.clone(), self.counted.clone());
         let start = self
             .limiter
             .as_mut()
@@ -265,8 +300,7 @@ impl BulkWriter {
                 sleep_until(start.into()).await;
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
-            let puts = actions(batch.into_rows());
-            let outcome = client.execute_bulk(puts, &pace).await.and_then(check_written);
+            let outcome = write_rows(&client, &pace, counted.as_deref(), batch.into_rows()).await;
             Sent { worker: at, lines, time: began..Instant::now(), outcome }
         });
     }

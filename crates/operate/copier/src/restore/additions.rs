@@ -1,6 +1,7 @@
 //! What a restore adds to the cluster even without the other settings: the declared tables of its rows, and the revoked
 //! certificates. Without the first, statements do not find the rows. Without the second, a lost certificate reads them.
 
+use super::counters::declare_the_same;
 use super::empty::is_empty;
 use super::error::RestoreError;
 use super::options::RestoreOptions;
@@ -8,9 +9,9 @@ use super::settings::{self, Settings};
 use isotherm_backup::Manifest;
 use isotherm_client::Client;
 use isotherm_net::{Policy, Role};
-use isotherm_schema::Table;
+use isotherm_schema::{Table, Tables};
 use isotherm_types::limits::TABLES_MAX;
-use isotherm_types::{ClusterVersion, KeyRange};
+use isotherm_types::{ClusterVersion, Key, KeyRange, ValueKind};
 use std::collections::BTreeSet;
 
 /// Finds the tables of a backup that belong to the restored rows. An empty declaration would turn an error into a total of
@@ -20,6 +21,9 @@ pub struct TablesOfRows {
     found: Vec<String>,
     /// The tables that are partly in the span, and have had no row so far.
     open: Vec<(String, Table)>,
+    all: Tables,
+    /// The first row that is counted or does not fit, and so needs an administrator.
+    refused: Option<Key>,
 }
 
 impl TablesOfRows {
@@ -39,11 +43,14 @@ impl TablesOfRows {
                 None => {}
             }
         }
-        Self { found, open }
+        Self { found, open, all: Tables::of_settings(saved), refused: None }
     }
 
     /// Notes a restored row by its `key` in the backup.
-    pub fn note(&mut self, key: &[u8]) {
+    pub fn note(&mut self, key: &[u8], value: &[u8], kind: ValueKind) {
+        if self.refused.is_none() && (self.all.is_counted(key) || self.all.check(key, value, kind).is_err()) {
+            self.refused = Some(Key::copy_from_slice(key));
+        }
         let with_row = self.open.extract_if(.., |(_, table)| table.has_key(key));
         self.found.extend(with_row.map(|(name, _)| name));
     }
@@ -88,6 +95,9 @@ pub async fn choose(
     let of_rows = if options.no_tables { Vec::new() } else { tables.found };
     let is_moved = options.into.as_ref().is_some_and(|new| new[..] != manifest.prefix()[..]);
     let is_origin = manifest.cluster == client.cluster_id().get().to_string();
+    if let Some(key) = tables.refused.filter(|_| !is_admin && is_origin && !is_moved) {
+        return Err(RestoreError::RowNeedsAdmin(key));
+    }
     saved.retain(|name, _| match name.as_str() {
         Policy::REVOKED => !options.no_revocations,
         _ if is_table(name) => {
@@ -122,7 +132,7 @@ pub async fn choose(
     let (known, new): (Vec<_>, Vec<_>) =
         declared.partition(|(name, _)| current.contains_key(*name));
     if !options.settings {
-        let differing = known.iter().filter(|(name, text)| current.get(*name) != Some(*text));
+        let differing = known.iter().filter(|(name, text)| !current.get(*name).is_some_and(|now| declare_the_same(now, text)));
         refuse(differing.map(|(name, _)| *name), RestoreError::OtherTables)?;
     }
     if current.keys().filter(|name| is_table(name)).count() + new.len() > TABLES_MAX {

@@ -4,7 +4,7 @@ use crate::CopyError;
 use crate::bulk::DeleteError;
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
-use isotherm_types::Timestamp;
+use isotherm_types::{Key, Timestamp};
 use isotherm_types::limits::{KEY_BYTES_MAX, TABLES_MAX};
 use thiserror::Error;
 use tokio::task::JoinError;
@@ -75,6 +75,11 @@ pub enum RestoreError {
         /// Whether the backup has revoked certificates.
         has_revocations: bool,
     },
+    /// The row with this key is counted, or does not fit its table, and this client is no administrator.
+    #[error(
+        "nothing was restored, because a declared table takes the row {} only from the role admin", .0.escape_ascii()
+    )]
+    RowNeedsAdmin(Key),
     /// The cluster has other declarations for the tables with these names.
     #[error("nothing was restored, because the cluster declares these tables differently than the backup: {}", .0.join(", "))]
     OtherTables(Vec<String>),
@@ -165,4 +170,6 @@ pub enum RestoreStage {
     Comparing,
     /// All rows are restored and verified, but not all settings.
     Settings,
+    /// Everything is restored, but some counters are not built.
+    Counters,
 }

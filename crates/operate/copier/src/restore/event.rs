@@ -39,6 +39,12 @@ pub enum RestoreWarning {
     /// The ranges were not prepared completely.
     #[error(transparent)]
     Presplit(PresplitWarning),
+    /// The counter with this name cannot be built, for this reason.
+    #[error(
+        "warning: the counter {0} cannot be read, and its bounds do not hold, because {1}. Correct that, and run \
+         `isotherm table check {0} --repair`"
+    )]
+    CounterNotBuilt(String, String),
     /// The cluster has a user with this name already.
     #[error("the user {0} exists, and keeps its rights")]
     UserExists(String),

@@ -10,6 +10,7 @@
 mod additions;
 mod chosen;
 mod contents;
+mod counters;
 mod empty;
 mod error;
 mod event;

@@ -10,6 +10,7 @@ use super::options::{ExistingRows, RestoreOptions};
 use super::settings::{self, Settings};
 use crate::completion::time_of;
 use crate::digest::digest;
+use crate::tables::needs_write_by_table;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use isotherm_backup::{BackupError, BackupReader, Manifest, Place};
@@ -234,7 +235,9 @@ async fn check_writes(
     };
     let mut probes = stream::iter(keys).map(probe).buffer_unordered(PROBES_AT_ONCE);
     while let Some(outcome) = probes.next().await {
-        if let Err(mut error) = outcome {
+        // A table judges a write last, and takes the restored rows although it refuses this one.
+        let outcome = outcome.err().filter(|error| error.violation().is_none() || (!is_admin && needs_write_by_table(error)));
+        if let Some(mut error) = outcome {
             // It changes nothing, even if it is applied.
             if error.kind == ErrorKind::Indeterminate {
                 error.kind = ErrorKind::Unavailable;
@@ -282,7 +285,7 @@ fn check_rows(
         rows += 1;
         sum.add_typed(&key[target.new.len()..], &row.value, row.kind, row.expires_at, &mut buffer);
         if target.span.contains(&key) {
-            tables.note(&row.key);
+            tables.note(&row.key, &row.value, row.kind);
             content.rows += 1;
             content.bytes += (row.key.len() + row.value.len()) as u64;
             content.first_deadline = content.first_deadline.into_iter().chain(row.expires_at).min();

@@ -1,6 +1,8 @@
-//! Runs a checked plan: revokes certificates, splits ranges, removes rows, writes rows, compares the digest, and writes settings.
+//! Runs a checked plan: revokes certificates, splits ranges, removes rows, writes rows, compares the digest, writes settings, and
+//! builds counters.
 
 use super::chosen::ChosenBackup;
+use super::counters;
 use super::error::{RestoreError, RestoreStage, RunError};
 use super::event::{RestoreEvent, RestoreWarning};
 use super::options::ExistingRows;
@@ -13,6 +15,7 @@ use isotherm_backup::BackupRow;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
 use isotherm_types::{Expiry, Timestamp, limits};
+use std::collections::BTreeSet;
 use tokio_util::sync::CancellationToken;
 
 /// The result of a restore.
@@ -41,20 +44,26 @@ impl RestorePlan {
             step(stop, settings::revoke(&self.client, &self.settings), RestoreStage::Splitting)
                 .await?;
         }
-        let restored = restore_rows(&self, stop, &mut on_event).await?;
+        let mut stale = BTreeSet::new();
+        let restored = restore_rows(&self, stop, &mut stale, &mut on_event).await?;
+        let mut warn = |warning| on_event(RestoreEvent::Warning(warning));
         // Last, so that no statement takes a part of a new table for all of it.
         if self.options.settings || !self.additions.tables.is_empty() {
-            let warn = |warning| on_event(RestoreEvent::Warning(warning));
-            let written = settings::write(&self.client, &self.settings, warn);
+            let mut saved = self.settings.clone();
+            stale.extend(step(stop, counters::declare(&self.client, &mut saved), RestoreStage::Settings).await?);
+            let written = settings::write(&self.client, &saved, &mut warn);
             step(stop, written, RestoreStage::Settings).await?;
         }
+        step(stop, counters::build(&self.client, &stale, warn), RestoreStage::Counters).await?;
         Ok(restored)
     }
 }
 
+/// `stale` gets the names of the counters that have to be built afterwards.
 async fn restore_rows(
     plan: &RestorePlan,
     stop: &CancellationToken,
+    stale: &mut BTreeSet<String>,
     on_event: &mut impl FnMut(RestoreEvent),
 ) -> Result<Restored, RunError> {
     let RestorePlan { client, backup, options, target, bounds, content, .. } = plan;
@@ -63,6 +72,7 @@ async fn restore_rows(
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         let warn = |warning| on_event(RestoreEvent::Warning(RestoreWarning::Presplit(warning)));
         step(stop, presplit(client, bounds.clone(), pieces, warn), RestoreStage::Splitting).await?;
+        *stale = step(stop, counters::suspend(client, &target.span), RestoreStage::Splitting).await?;
     }
     let mut removed = None;
     if plan.has_rows && options.existing == ExistingRows::Remove {
@@ -87,7 +97,8 @@ async fn restore_rows(
             true => client.timestamp().await?,
             false => Timestamp::ZERO,
         };
-        write(BulkWriter::new(client.clone(), options.speed), backup, target, skip_until, on_event)
+        let bulk_writer = BulkWriter::of_restore(client.clone(), options.speed, plan.is_admin);
+        write(bulk_writer, backup, target, skip_until, on_event)
             .await?;
         let (rows, digest, read_at) =
             digest_with_timestamps(client, &spans, None, target.new.len()).await?;

@@ -1,7 +1,7 @@
 //! Errors of an undo.
 
 use isotherm_client::ClientError;
-use isotherm_types::Timestamp;
+use isotherm_types::{Key, Timestamp};
 
 /// Why an undo did not begin, or ended early.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +15,9 @@ pub enum UndoError {
     /// A key was written again before the first write of an undo that may not be partial.
     #[error("a key has changed again, so nothing was written")]
     Conflict,
+    /// The old row of this key does not fit its table any more, for this reason.
+    #[error("nothing was written, because the old row of {} is refused: {}", .0.escape_ascii(), .1)]
+    Misfit(Key, String),
     /// The caller has stopped it.
     #[error("interrupted: the remaining keys were not written")]
     Interrupted,

@@ -1,7 +1,10 @@
 //! Decides what becomes of one key.
 
+use crate::tables::{counted_table, refusal};
 use isotherm_client::values::{Stored, ValueOp};
 use isotherm_client::{Action, Change, Entry};
+use isotherm_schema::Tables;
+use isotherm_table_writer::{OldRow, RowChange};
 use isotherm_types::{Key, Timestamp, ValueKind};
 
 /// What a key needs.
@@ -66,6 +69,26 @@ impl UndoStep {
         self.has_expired && matches!(self.verdict, Verdict::Delete | Verdict::Spared)
     }
 
+    /// The row that a step which needs a write puts back; `None` if it deletes its key.
+    fn old_row(&self) -> Option<&Entry> {
+        self.change.previous.as_ref().filter(|_| !self.has_expired)
+    }
+
+    /// Why `tables` refuse the old row of a step that needs a write.
+    pub fn refusal(&self, tables: &Tables) -> Option<String> {
+        let old = self.old_row()?;
+        refusal(tables, self.key(), &old.value, old.kind, old.expires_at.is_some())
+    }
+
+    /// A step that needs a write as a write by table, if a counter depends on its row.
+    pub fn by_table(&self, tables: &Tables) -> Option<RowChange> {
+        let table = counted_table(tables, self.key())?;
+        // The present row is that of the change, or else the key would stay.
+        let old = self.change.entry.clone().filter(|_| self.version.is_some()).map(OldRow::from);
+        let new = self.old_row().map(|row| (row.value.clone(), row.kind));
+        Some(RowChange { table, key: self.key().clone(), old, new })
+    }
+
     /// The guard and the write of a step that needs a write.
     pub fn actions(&self) -> [Action; 2] {
         let key = self.key().clone();
@@ -73,7 +96,7 @@ impl UndoStep {
             Some(ts) => Action::check_written_at(key.clone(), ts),
             None => Action::check_absent(key.clone()),
         };
-        let Some(old) = self.change.previous.as_ref().filter(|_| !self.has_expired) else {
+        let Some(old) = self.old_row() else {
             return [guard, Action::delete(key)];
         };
         let value = old.value.clone();
