@@ -372,7 +372,7 @@ seeds: build ## Faults: simulated clusters under faults
 	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES))) \
 	  $(if $(filter-out 0,$(SHORTAGES)),--shortages $(filter-out 1,$(SHORTAGES))) \
 	  $(if $(filter-out 0,$(ZONES)),--zones $(filter-out 1,$(ZONES))) \
-	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions) $(if $(filter-out 0,$(WATCHES)),--watches)
+	  $(if $(filter-out 0,$(TRANSACTIONS)),--transactions) $(if $(filter-out 0,$(TABLES)),--tables) $(if $(filter-out 0,$(WATCHES)),--watches)
 
 # Runs misbehaving clients against nodes that are killed, and prints the memory of every process over time.
 abuse: build ## Faults: misbehaving clients, and memory over time

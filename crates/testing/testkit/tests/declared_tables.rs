@@ -1,6 +1,6 @@
 //! Declared tables on real clusters: their commands, ports, rights, cached columns and backups.
 
-use crate::common::eventually;
+use crate::common::{eventually, store_misfit};
 use crate::common::operated::Operated;
 use crate::common::operator::Operator;
 use crate::common::sql_answer::{answer, shown};
@@ -96,7 +96,7 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
     assert_eq!(shown(&live.next().await.unwrap()), "12000 24001");
     drop(live);
 
-    client.put("usage/odd/2026-03/event/1", r#"{"units":0.5}"#).await.unwrap();
+    store_misfit(&client, "usage/odd/2026-03/event/1", r#"{"units":0.5}"#).await;
     assert_eq!(answer(&client, Sql::new(TOTALS)).await, "acme 12001; bolt 12000");
     let failed = client.query("SELECT sum(units) FROM events").await.unwrap_err();
     assert!(
@@ -158,8 +158,8 @@ async fn index_answers_for_a_table_beside_counters_until_a_row_does_not_fit() {
     }
     assert!(operator.ok("top each --by sum").out.contains("12000"));
     assert_eq!(answer(&client, Sql::new("SELECT count(*) FROM usage")).await, "12003");
-    client.put("usage/acme/2026-03/event/0", r#"{"units":0.5}"#).await.unwrap();
-    client.put("usage/acme/2026-03/event/1", r#"{"units":0.5}"#).await.unwrap();
+    store_misfit(&client, "usage/acme/2026-03/event/0", r#"{"units":0.5}"#).await;
+    store_misfit(&client, "usage/acme/2026-03/event/1", r#"{"units":0.5}"#).await;
     assert!(client.query(each).await.unwrap_err().message.contains("'usage/acme/2026-03/event/0'"));
 }
 

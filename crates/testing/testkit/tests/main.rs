@@ -9,6 +9,7 @@ mod backup;
 mod bench_meter;
 mod bench_transfer;
 mod bounds;
+mod checked_writes;
 mod clean_stop;
 mod clear_damage;
 mod client_transactions;

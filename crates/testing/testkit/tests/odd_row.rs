@@ -1,6 +1,6 @@
 //! With one odd row in a generated table, every port gives the result of an independent calculation, or an error that names the row.
 
-use crate::common::client;
+use crate::common::{client, store_misfit};
 use crate::common::operated::Operated;
 use crate::common::script::CommandOutput;
 use crate::common::sql_answer::shown;
@@ -260,7 +260,7 @@ async fn every_port_is_right_or_names_the_odd_row() {
     for (name, json, meaning) in oddities() {
         let (mut rows, n) = (clean.clone(), if rng.u8(..4) == 0 { 0 } else { rng.usize(..ROWS) });
         rows[n].0.insert(name, (json.to_owned(), meaning));
-        ports.client.put(key(n), rows[n].json()).await.unwrap();
+        store_misfit(&ports.client, key(n), rows[n].json()).await;
         let found = ports.faults(rng, &rows, Some(&format!("usage/{n:03}"))).await;
         faults.extend(found.iter().map(|fault| format!("with {name} {json} in row {n}: {fault}")));
         ports.client.put(key(n), clean[n].json()).await.unwrap();

@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::table::{BOUNDS, PREFIX, alter};
+use super::table::{BOUNDS, PREFIX, alter, store_misfit};
 use crate::history::Function;
 use crate::plain_backup::back_up;
 use crate::target::{OpError, Target};
@@ -58,6 +58,10 @@ pub(in crate::workload) async fn keep_operating<T: Target>(
             let step = Step::ALL[client.rng.usize(..Step::ALL.len())];
             // Many fail under faults. What they have written until then is a change like any other.
             let _ = operate(client, cluster, step, before).await;
+            // About half of the time the table then has none, and the declared one has answers.
+            if client.rng.u8(..6) == 0 {
+                let _ = store_misfit(cluster, &mut client.rng).await;
+            }
         }
     }
 }
@@ -121,7 +125,7 @@ async fn restore(cluster: &Client, at: Timestamp) -> anyhow::Result<()> {
 
 /// The writes of [`RestorePlan::run`], without its thread, which a simulation cannot have.
 async fn write_rows(cluster: &Client, backup: &ChosenBackup) -> anyhow::Result<()> {
-    let mut bulk_writer = BulkWriter::new(cluster.clone(), Speed::Fast);
+    let mut bulk_writer = BulkWriter::of_restore(cluster.clone(), Speed::Fast, true);
     for (number, row) in (1..).zip(backup.rows()?) {
         let BackupRow { key, value, kind, expires_at } = row?;
         bulk_writer.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;

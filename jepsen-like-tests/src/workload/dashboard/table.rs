@@ -3,7 +3,7 @@
 use anyhow::Context;
 use bytes::Bytes;
 use fastrand::Rng;
-use isotherm_client::{Client, ClientError};
+use isotherm_client::{BulkPace, Client, ClientError, Write};
 use isotherm_copier::bulk::{BulkWriter, Speed};
 use isotherm_schema::Tables;
 use serde_json::{Value, json};
@@ -22,8 +22,6 @@ pub(super) const PASSING_ROWS: u64 = 6;
 pub(super) const FEATURES: [&str; 3] = ["api", "mail", "sms"];
 /// The field `sent` is below this.
 pub(super) const SENT_MAX: u64 = 10_000;
-/// The odds that an event has an odd weight. About half of the time the table then has none, and the declared one has answers.
-const ODD_ONE_IN: u8 = 128;
 
 const SETTING: &str = "table.events";
 /// They differ in the pattern and in a type, but not in the span, which would tell their totals apart by itself.
@@ -43,14 +41,19 @@ pub(super) fn event(feature: &str, rng: &mut Rng) -> Value {
     json!({"feature": feature, "units": units, "weight": weight, "sent": sent})
 }
 
-/// Some have a rare feature, whose group comes and goes, or a weight that fits only one declaration or none.
+/// Some have a rare feature, whose group comes and goes.
 pub(super) fn any_event(rng: &mut Rng) -> String {
     let feature = if rng.u8(..64) == 0 { "rare" } else { FEATURES[rng.usize(..FEATURES.len())] };
-    let mut event = event(feature, rng);
-    if rng.u8(..ODD_ONE_IN) == 0 {
-        event["weight"] = if rng.bool() { json!(1.5) } else { json!("heavy") };
-    }
-    event.to_string()
+    event(feature, rng).to_string()
+}
+
+/// Stores a weight that fits only one declaration or none, which only a restore can. A client soon writes over it.
+pub(super) async fn store_misfit(cluster: &Client, rng: &mut Rng) -> Result<(), ClientError> {
+    let mut row = event(FEATURES[0], rng);
+    row["weight"] = if rng.bool() { json!(1.5) } else { json!("heavy") };
+    let key = key(CUSTOMERS[rng.usize(..CUSTOMERS.len())], rng.u64(..ROWS));
+    let put = Write::put(key, row.to_string());
+    cluster.write_bulk(vec![put], &BulkPace::of_restore()).await.map(drop)
 }
 
 /// Writes all rows. Only these have a price, and the last one of each customer causes a warning.

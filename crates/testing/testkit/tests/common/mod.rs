@@ -83,3 +83,9 @@ pub async fn replicas_are_equal(client: &Client) {
 pub fn node_certs(cluster: &ProcessCluster) -> Option<std::path::PathBuf> {
     Some(cluster.dir().join("node-certs")).filter(|dir| dir.exists())
 }
+
+/// Stores a row as a restore does, so that it need not fit its table.
+pub async fn store_misfit(client: &Client, key: impl Into<isotherm_client::Key>, value: impl Into<bytes::Bytes>) {
+    let put = isotherm_client::Write::put(key, value);
+    client.write_bulk(vec![put], &isotherm_client::BulkPace::of_restore()).await.unwrap();
+}
