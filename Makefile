@@ -364,6 +364,7 @@ endif
 # With SHORTAGES=1 or SHORTAGES=KIND each cluster lacks a quorum, room for intents or disk space.
 # With ZONES=1 or ZONES=KIND one of three zones of each cluster is slow or half reachable.
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
+# With TABLES=1 constraints, counters and bounds change beside writers.
 # With WATCHES=1 watchers and a continuous backup run beside the clients.
 seeds: build ## Faults: simulated clusters under faults
 	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --from $(FROM) --count $(SEEDS) \

@@ -149,7 +149,13 @@ impl ClientError {
     /// The rule of a table for which a write was refused. The kind is then [`ErrorKind::Invalid`]. Not a stable API.
     #[doc(hidden)]
     pub fn violation(&self) -> Option<&Violation> {
-        self.wire().filter(|_| self.kind == ErrorKind::Invalid)?.0.violation.as_deref()
+        self.last_violation().filter(|_| self.kind == ErrorKind::Invalid)
+    }
+
+    /// As [`Self::violation`], also if other writes of its batch were applied. Not a stable API.
+    #[doc(hidden)]
+    pub fn last_violation(&self) -> Option<&Violation> {
+        self.wire()?.0.violation.as_deref()
     }
 
     /// If an aggregate or a live statement has failed for a value that it cannot use, or for a field that no row has: the timestamp at which it has read

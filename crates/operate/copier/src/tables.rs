@@ -54,7 +54,7 @@ pub(crate) fn counted_within<'t>(tables: &'t Tables, span: &KeyRange) -> Vec<&'t
 
 /// Whether a leader has refused a plain write because a counter depends on its key.
 pub(crate) fn needs_write_by_table(error: &ClientError) -> bool {
-    error.violation().is_some_and(|rule| rule.sqlstate == SqlState::WRONG_OBJECT_TYPE.0)
+    error.last_violation().is_some_and(|rule| rule.sqlstate == SqlState::WRONG_OBJECT_TYPE.0)
 }
 
 pub(crate) fn client_error(error: DefineError) -> ClientError {

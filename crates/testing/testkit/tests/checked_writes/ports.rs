@@ -35,12 +35,12 @@ async fn rust_client(client: &Client) {
     }
     assert_eq!(client.get("a").await.unwrap(), None);
     let batch = [("3", "1"), ("4", "0"), ("5", "1")].map(|(id, units)| (vec![order(id, units)], TransactOptions::default()));
-    let outcomes = client.transact_many(batch.into()).await;
+    let outcomes = client.transact_many(batch.into()).await.unwrap();
     assert_eq!(Vec::from_iter(outcomes.iter().map(Result::is_ok)), [true, false, true]);
 }
 
 async fn grpc(operator: &Operated) {
-    let mut kv = KvClient::new(channel(operator.cluster.process(NODE).address()).await.unwrap());
+    let mut kv = KvClient::new(channel(operator.cluster.process(NODE).spec().listen).await.unwrap());
     let put = PutRequest { key: "redis/0/o/6".into(), value: r#"{"units":-1}"#.into(), ..PutRequest::default() };
     let status = kv.put(put).await.unwrap_err();
     let metadata = status.get_details_error_info().unwrap().metadata;

@@ -18,7 +18,7 @@ async fn limited_user_cannot_mark_a_write_as_lowered_or_restored() {
     let lowered = TransactOptions::default().lowered_by(0);
     let errors = [
         client.transact_with(vec![Action::put(key, row)], lowered).await.unwrap_err(),
-        client.transact_many(vec![(vec![Action::put(key, row)], lowered); 2]).await.remove(0).unwrap_err(),
+        client.transact_many(vec![(vec![Action::put(key, row)], lowered); 2]).await.unwrap().remove(0).unwrap_err(),
         client.write_bulk(vec![Write::put(key, row)], &BulkPace::of_restore()).await.unwrap_err(),
     ];
     for error in errors {
