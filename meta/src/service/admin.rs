@@ -104,6 +104,7 @@ impl Service {
             // The proposal of a caller that has disconnected can still be on its way.
             expected = Some(current);
         }
+        super::tables::check_uncounted(&self.parts.meta.state(), &name, &value)?;
         let kind = Kind::of(&name);
         let command = if kind.is_some() {
             Command::Catalog(CatalogCommand::set(name.clone(), &value, expected))

@@ -8,7 +8,7 @@ use crate::state::{CatalogCommand, Command, Kind, MetaState, Reply};
 use isotherm_net::AuditKind;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
-use isotherm_schema::{Table, Tables};
+use isotherm_schema::{Counter, Table, Tables};
 use isotherm_transport::Principal;
 use isotherm_types::ClusterVersion;
 use isotherm_types::limits::TABLES_MAX;
@@ -47,7 +47,40 @@ fn check_changes(
     if declared.len() > TABLES_MAX {
         return Err(invalid(format!("a cluster has at most {TABLES_MAX} tables: drop one first")));
     }
+    let after = Tables::of_settings(&declared);
+    // Those of `isotherm table create` may overlap others, which can still be altered and renamed.
+    let was_declared = |table: &Table| {
+        let is_former = |old: &Table| old.name() == table.name() || after.get(old.name()).is_none();
+        before.iter().any(|old| old.key().shape() == table.key().shape() && is_former(old))
+    };
+    for table in after.iter().filter(|table| table.declaration().is_strict && !was_declared(table)) {
+        if let Some(other) = after.overlapping(table.key()).find(|other| other.name() != table.name()) {
+            let (name, other) = (table.name(), other.name());
+            return Err(invalid(format!(
+                "the keys of the table {name} could also be rows of the table {other}: choose another pattern"
+            )));
+        }
+    }
     Ok(())
+}
+
+/// Refuses to set the table with this setting `name` by itself, if a counter depends on it before or afterwards. Nothing would build that.
+pub(super) fn check_uncounted(state: &MetaState, name: &str, text: &str) -> Result<(), WireError> {
+    let Some(table) = name.strip_prefix(Table::SETTING) else { return Ok(()) };
+    let mut declared = BTreeMap::from_iter(state.catalog().texts(Kind::Table));
+    let before = Tables::of_settings(&declared);
+    if declared.insert(name.to_owned(), text.to_owned()).is_some_and(|old| old == text) {
+        return Ok(());
+    }
+    let after = Tables::of_settings(&declared);
+    let is_kept = |(_, counter): &(&Table, &Counter)| counter.is_maintained();
+    let Some((_, counter)) = before.counters_fed_by(table).chain(after.counters_fed_by(table)).find(is_kept) else {
+        return Ok(());
+    };
+    let (code, counter) = (pb::error::Code::Condition, &counter.name);
+    Err(WireError::new(code, format!(
+        "the counter {counter} depends on the table {table}: use ALTER TABLE in SQL, or DROP COUNTER {counter} first"
+    )))
 }
 
 impl Service {

@@ -139,7 +139,10 @@ impl Gateway {
         if let Some(tables) = self.learn_through(at).await {
             return Ok(tables);
         }
-        self.declarations.get(None).await
+        let tables = self.declarations.get(None).await?;
+        // Writers may have stopped to keep a counter that it knows.
+        let has_counters = tables.iter().any(|table| !table.declaration().counters.is_empty());
+        if has_counters { Err(unknown_tables()) } else { Ok(tables) }
     }
 
     /// The tables for the description of a statement, which reads no rows. They are the newest ones while there are timestamps.

@@ -1,6 +1,7 @@
 //! Checks writes against the declared tables (ADR 0078). No I/O.
 
 use super::error::RangeError;
+use super::row_rules::check_op;
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_rangestate::ops::{Delete, Op};
 use isotherm_rangestate::txn::TxnStep;
@@ -13,7 +14,7 @@ pub struct Enforcement(Option<Arc<Tables>>);
 
 impl Enforcement {
     pub fn new(tables: Option<Arc<Tables>>) -> Self {
-        Self(tables.filter(|tables| tables.digest() != 0))
+        Self(tables.filter(|tables| !tables.is_empty()))
     }
 
     /// Whether no change has come between the moments of the two.
@@ -60,14 +61,15 @@ impl Enforcement {
     /// Checks all operations of a write or a transaction.
     pub fn check_ops<'a>(
         &self,
-        _ops: impl IntoIterator<Item = &'a Op>,
+        ops: impl IntoIterator<Item = &'a Op>,
         mark: Mark,
     ) -> Result<(), RangeError> {
         match (mark, &self.0) {
             (Mark::Lowered(_), _) if mark != self.mark() && !fault!(AcceptOutdatedWrites) => {
                 Err(RangeError::Outdated)
             }
-            _ => Ok(()),
+            (Mark::Repeated, _) | (_, None) => Ok(()),
+            (_, Some(tables)) => ops.into_iter().try_for_each(|op| check_op(tables, op, mark)),
         }
     }
 }

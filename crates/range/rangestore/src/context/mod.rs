@@ -42,6 +42,7 @@ mod payload;
 mod peer_free_space;
 mod progress;
 mod rounds;
+mod row_rules;
 mod safe_point;
 mod slices;
 mod span_table;
