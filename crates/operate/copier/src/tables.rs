@@ -41,15 +41,17 @@ pub fn refusal(
 
 /// The name of the table of a row that has to be written by table.
 pub(crate) fn counted_table(tables: &Tables, key: &[u8]) -> Option<Arc<str>> {
-    let feeds_counter = |table: &&Table| !tables.groupings(table.name()).is_empty();
-    tables.of_key(key).find(feeds_counter).map(|table| table.name().into())
+    tables.of_key(key).find(|table| feeds_counter(tables, table)).map(|table| table.name().into())
 }
 
-/// The tables that can have keys in `span`, and on which a counter depends.
-pub(crate) fn counted_within<'t>(tables: &'t Tables, span: &KeyRange) -> Vec<&'t Table> {
-    let is_within = |table: &&Table| KeyRange::prefix(&table.key().prefix()).overlaps(span);
-    let is_counted = |table: &&Table| tables.counters_fed_by(table.name()).next().is_some();
-    tables.iter().filter(is_within).filter(is_counted).collect()
+/// The tables that can have keys in `span`.
+pub(crate) fn within<'t>(tables: &'t Tables, span: &KeyRange) -> impl Iterator<Item = &'t Table> {
+    tables.iter().filter(move |table| KeyRange::prefix(&table.key().prefix()).overlaps(span))
+}
+
+/// Whether writes of `table` have to change a counter.
+pub(crate) fn feeds_counter(tables: &Tables, table: &Table) -> bool {
+    !tables.groupings(table.name()).is_empty()
 }
 
 /// Whether a leader has refused a plain write because a counter depends on its key.

@@ -3,7 +3,7 @@
 //! Values that are written meanwhile are kept. After a stop or an error, the pages in flight are awaited and counted, so that the
 //! number of removed keys is exact unless an outcome is unknown.
 
-use crate::tables::{client_error, counted_within, declared};
+use crate::tables::{client_error, declared, feeds_counter, within};
 use isotherm_client::{Client, ClientError, DeleteKind, DeleteProgress, ScanOptions, Write, WriteResult};
 use isotherm_schema::Tables;
 use isotherm_table_writer::TableWriter;
@@ -66,7 +66,7 @@ struct Deletion<'a> {
 impl Deletion<'_> {
     async fn run(self, span: KeyRange) -> Result<(), DeleteError> {
         let tables = declared(self.client).await?;
-        let counted = counted_within(&tables, &span);
+        let counted = Vec::from_iter(within(&tables, &span).filter(|table| feeds_counter(&tables, table)));
         for table in &counted {
             let before = *self.count.borrow();
             let mut on_part = |deleted| self.note(before + deleted);

@@ -9,7 +9,7 @@ use super::settings::{self, Settings};
 use isotherm_backup::Manifest;
 use isotherm_client::Client;
 use isotherm_net::{Policy, Role};
-use isotherm_schema::{Table, Tables};
+use isotherm_schema::{Counter, Table, Tables};
 use isotherm_types::limits::TABLES_MAX;
 use isotherm_types::{ClusterVersion, Key, KeyRange, ValueKind};
 use std::collections::BTreeSet;
@@ -44,6 +44,23 @@ impl TablesOfRows {
             }
         }
         Self { found, open, all: Tables::of_settings(saved), refused: None }
+    }
+
+    /// The settings of the tables that were found, and of those from which their counters take a bound. Without its row there, a
+    /// counter refuses the writes of a group, whereas it would take all of them without the bound.
+    fn settings(&self) -> Vec<String> {
+        let (mut all, mut next) = (self.found.clone(), 0);
+        while let Some(setting) = all.get(next) {
+            let counters = self.all.get(&table_name(setting)).into_iter().flat_map(|table| &table.declaration().counters);
+            for (table, _) in counters.flat_map(Counter::bound_columns) {
+                let setting = format!("{}{table}", Table::SETTING);
+                if !all.contains(&setting) {
+                    all.push(setting);
+                }
+            }
+            next += 1;
+        }
+        all
     }
 
     /// Notes a restored row by its `key` in the backup.
@@ -92,7 +109,7 @@ pub async fn choose(
     mut saved: Settings,
     Choice { options, manifest, tables, is_admin }: Choice<'_>,
 ) -> Result<(Settings, Additions), RestoreError> {
-    let of_rows = if options.no_tables { Vec::new() } else { tables.found };
+    let of_rows = if options.no_tables { Vec::new() } else { tables.settings() };
     let is_moved = options.into.as_ref().is_some_and(|new| new[..] != manifest.prefix()[..]);
     let is_origin = manifest.cluster == client.cluster_id().get().to_string();
     if let Some(key) = tables.refused.filter(|_| !is_admin && is_origin && !is_moved) {

@@ -6,7 +6,7 @@
 use super::error::RestoreError;
 use super::event::RestoreWarning;
 use super::settings::Settings;
-use crate::tables::{client_error, counted_within};
+use crate::tables::{client_error, within};
 use isotherm_client::Client;
 use isotherm_schema::{CounterState, Declaration, Table, Tables};
 use isotherm_table_writer::{DefineError, Edits, TableWriter};
@@ -32,7 +32,7 @@ fn stale(tables: &Tables, names: &BTreeSet<String>) -> Edits {
 }
 
 /// The names of the counters that depend on these tables.
-fn fed_by<'a>(tables: &Tables, names: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
+fn fed_by<'a>(tables: &'a Tables, names: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
     let counters = names.into_iter().flat_map(|name| tables.counters_fed_by(name));
     counters.map(|(_, counter)| counter.name.clone()).collect()
 }
@@ -55,7 +55,7 @@ pub fn declare_the_same(one: &str, other: &str) -> bool {
 pub async fn suspend(client: &Client, span: &KeyRange) -> Result<BTreeSet<String>, RestoreError> {
     let mut names = BTreeSet::new();
     let mut edit = |tables: &Tables| {
-        names = fed_by(tables, counted_within(tables, span).into_iter().map(Table::name));
+        names = fed_by(tables, within(tables, span).map(Table::name));
         Ok(stale(tables, &names))
     };
     TableWriter::new(client.clone()).change_catalog(&mut edit).await.map_err(client_error)?;
@@ -89,7 +89,7 @@ pub async fn declare(client: &Client, saved: &mut Settings) -> Result<BTreeSet<S
     Ok(names)
 }
 
-/// Builds those of the counters with these `names` that are stale. One that the rows or the tables do not allow stays unreadable.
+/// Builds the counters with these `names`. One that its rows do not allow stays unreadable.
 pub async fn build(
     client: &Client,
     names: &BTreeSet<String>,
@@ -97,23 +97,15 @@ pub async fn build(
 ) -> Result<(), RestoreError> {
     let writer = TableWriter::new(client.clone());
     for name in names {
-        let tables = writer.catalog().await?.tables;
-        let Some((table, counter)) = tables.counter(name) else { continue };
-        if !matches!(counter.state, CounterState::Stale | CounterState::Building) {
+        let tables = writer.tables().await?;
+        if tables.counter(name).is_none_or(|(_, counter)| counter.state == CounterState::Dropping) {
             continue;
         }
-        let lacking = counter.bound_columns().find(|(bound, column)| {
-            tables.get(bound).is_none_or(|bound| bound.position(column).is_none())
-        });
-        let why = match lacking {
-            Some((bound, column)) => format!("the cluster lacks {bound}.{column}, which bounds it in {}", table.name()),
-            None => match writer.repair(name).await {
-                Ok(_) => continue,
-                Err(DefineError::Statement(error)) => error.message,
-                Err(DefineError::Failed(error)) => return Err(error.into()),
-            },
-        };
-        warn(RestoreWarning::CounterNotBuilt(name.clone(), why));
+        match writer.repair(name).await {
+            Ok(_) => {}
+            Err(DefineError::Statement(error)) => warn(RestoreWarning::CounterNotBuilt(name.clone(), error.message)),
+            Err(DefineError::Failed(error)) => return Err(error.into()),
+        }
     }
     Ok(())
 }

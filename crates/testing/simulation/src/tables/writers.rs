@@ -165,8 +165,8 @@ impl Writer {
     async fn insert_lowered(&self, customer: &str, key: String, units: i64) -> anyhow::Result<()> {
         let known = self.tables.borrow().clone();
         let Some(tables) = known else {
-            let catalog = self.table_writer.catalog().await;
-            self.tables.replace(catalog.ok().map(|catalog| catalog.tables));
+            let tables = self.table_writer.tables().await;
+            self.tables.replace(tables.ok());
             return Ok(());
         };
         let new = Some((row(units).into(), ValueKind::String));

@@ -61,9 +61,10 @@ async fn restores(operator: &Operated, client: &Client) {
     assert!(client.execute_sql("INSERT INTO events VALUES ('cole', 'e9', 1)").await.is_err());
 
     execute(client, "DROP COUNTER used; DROP TABLE events; DROP TABLE quotas; DROP TABLE notes").await;
-    let without_quotas = operator.ok(&format!("restore {part} --yes"));
-    assert!(without_quotas.err.contains("the counter used cannot be read"), "{without_quotas:?}");
-    assert!(client.query("SELECT units FROM used").await.unwrap_err().message.contains("not built"));
+    operator.ok(&format!("restore {part} --yes"));
+    assert_used(client, "acme 34").await;
+    let refused = client.execute_sql("INSERT INTO events VALUES ('acme', 'e9', 1)").await.unwrap_err();
+    assert!(refused.message.contains("quotas has no row"), "{refused}");
     operator.ok(&format!("restore {saved} --overwrite --yes"));
     assert_used(client, "acme 34; bolt 7").await;
     assert_refused(client.put("events/acme/e9", r#"{"units":1}"#).await, "42809", &[]);
