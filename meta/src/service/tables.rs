@@ -53,8 +53,11 @@ fn check_changes(
         let is_former = |old: &Table| old.name() == table.name() || after.get(old.name()).is_none();
         before.iter().any(|old| old.key().shape() == table.key().shape() && is_former(old))
     };
-    for table in after.iter().filter(|table| table.declaration().is_strict && !was_declared(table)) {
-        if let Some(other) = after.overlapping(table.key()).find(|other| other.name() != table.name()) {
+    for table in after.iter().filter(|table| table.declaration().is_strict && !was_declared(table))
+    {
+        if let Some(other) =
+            after.overlapping(table.key()).find(|other| other.name() != table.name())
+        {
             let (name, other) = (table.name(), other.name());
             return Err(invalid(format!(
                 "the keys of the table {name} could also be rows of the table {other}: choose another pattern"
@@ -74,13 +77,18 @@ pub(super) fn check_uncounted(state: &MetaState, name: &str, text: &str) -> Resu
     }
     let after = Tables::of_settings(&declared);
     let is_kept = |(_, counter): &(&Table, &Counter)| counter.is_maintained();
-    let Some((_, counter)) = before.counters_fed_by(table).chain(after.counters_fed_by(table)).find(is_kept) else {
+    let Some((_, counter)) =
+        before.counters_fed_by(table).chain(after.counters_fed_by(table)).find(is_kept)
+    else {
         return Ok(());
     };
     let (code, counter) = (pb::error::Code::Condition, &counter.name);
-    Err(WireError::new(code, format!(
-        "the counter {counter} depends on the table {table}: use ALTER TABLE in SQL, or DROP COUNTER {counter} first"
-    )))
+    Err(WireError::new(
+        code,
+        format!(
+            "the counter {counter} depends on the table {table}: use ALTER TABLE in SQL, or DROP COUNTER {counter} first"
+        ),
+    ))
 }
 
 impl Service {

@@ -84,7 +84,9 @@ impl From<RestoreError> for Failure {
                     format!("{error}: ask an administrator, or leave them out with{flags}"),
                 )
             }
-            RestoreError::RowNeedsAdmin(_) => Self::new(CONDITION, format!("{error}: ask an administrator")),
+            RestoreError::RowNeedsAdmin(_) => {
+                Self::new(CONDITION, format!("{error}: ask an administrator"))
+            }
             RestoreError::OtherTables(_) => with_note(
                 Self::new(CONDITION, error),
                 "--no-tables keeps those of the cluster. For those of the backup, run `isotherm table drop` first, or add --settings.",

@@ -15,7 +15,11 @@ pub struct TableRules {
 
 impl TableRules {
     pub async fn read(client: &Client, args: &Import) -> Result<Self, ClientError> {
-        Ok(Self { tables: declared(client).await?, named: args.table.clone(), has_ttl: args.ttl.is_some() })
+        Ok(Self {
+            tables: declared(client).await?,
+            named: args.table.clone(),
+            has_ttl: args.ttl.is_some(),
+        })
     }
 
     /// Turns a row that would be refused into a bad line.
@@ -24,7 +28,9 @@ impl TableRules {
         let expires = self.has_ttl || deadline.is_some();
         let Some(why) = refusal(&self.tables, key, value, *kind, expires) else { return line };
         let named = self.named.as_deref().and_then(|name| self.tables.get(name));
-        match named.is_some_and(|table| table.has_key(key) && !table.misfits(key, value, *kind).is_empty()) {
+        match named
+            .is_some_and(|table| table.has_key(key) && !table.misfits(key, value, *kind).is_empty())
+        {
             true => line,
             false => Line::Bad(*number, why),
         }

@@ -126,7 +126,10 @@ impl UndoCommand<'_> {
                 Failure::new(REFUSED, format!("{flag} is in the future: give a past time"))
             }
             UndoError::Reversed => Failure::usage("--until is before --to: give a later time"),
-            UndoError::Misfit(..) => Failure::new(CONDITION, format!("{error}. Change the table first, or undo a narrower prefix")),
+            UndoError::Misfit(..) => Failure::new(
+                CONDITION,
+                format!("{error}. Change the table first, or undo a narrower prefix"),
+            ),
             UndoError::Conflict => Failure::new(CONDITION, error),
             UndoError::Interrupted => Failure::new(INTERRUPTED, error),
             UndoError::Client(error) if error.kind == ErrorKind::SnapshotTooOld => {

@@ -165,11 +165,15 @@ impl Tables {
         self.counter_of_key(key).is_some()
     }
 
-    /// Whether only a write by table may change this key: it belongs to a counter, or its row feeds one.
+    /// Whether only a write by table may change this key: it belongs to a counter that writers keep, or its row feeds one.
     pub fn is_counted(&self, key: &[u8]) -> bool {
+        // A restore writes the keys of a stale counter as they are in its backup.
+        let is_kept = |(table, counter): (&Table, &Counter)| {
+            self.groupings(table.name()).iter().any(|own| own.counter == counter.name)
+        };
         !self.counters.by_name.is_empty()
             && (self.of_key(key).any(|table| !self.groupings(table.name()).is_empty())
-                || self.is_counter_key(key))
+                || self.counter_of_key(key).is_some_and(is_kept))
     }
 
     /// Whether a key belongs to a counter that is being dropped, or to a bound that it no longer has.

@@ -34,7 +34,9 @@ pub fn refusal(
     expires: bool,
 ) -> Option<String> {
     if let Some(table) = counted_table(tables, key).filter(|_| expires) {
-        return Some(format!("a counter depends on the rows of the table {table}, so they cannot expire"));
+        return Some(format!(
+            "a counter depends on the rows of the table {table}, so they cannot expire"
+        ));
     }
     tables.check(key, value, kind).err().map(|violation| violation.message)
 }

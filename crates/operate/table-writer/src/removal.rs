@@ -6,6 +6,7 @@ use crate::writer::{ATTEMPTS_MAX, Sent, TableWriter, contended};
 use isotherm_client::{Action, Entry, ScanOptions};
 use isotherm_schema::{Table, Tables};
 use isotherm_types::{Key, KeyRange};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// The size of the pages that are read. Each is decoded without a pause.
@@ -14,8 +15,14 @@ pub(crate) const PAGE_BYTES: u32 = 256 << 10;
 const PART_ROWS_MAX: usize = 1000;
 
 impl TableWriter {
-    /// Deletes the rows that `table` has in `span`, and returns their number. Its counters follow each part.
-    pub async fn delete_rows(&self, name: &str, span: &KeyRange) -> Result<u64, DefineError> {
+    /// Deletes the rows that `table` has in `span`, and returns their number. Its counters follow each part. `on_part` gets
+    /// the number so far, and can end it.
+    pub async fn delete_rows(
+        &self,
+        name: &str,
+        span: &KeyRange,
+        on_part: &mut (dyn FnMut(u64) -> ControlFlow<()> + Send),
+    ) -> Result<u64, DefineError> {
         let mut tables = self.tables().await?;
         let table = tables.writable(name)?.clone();
         let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else {
@@ -31,6 +38,9 @@ impl TableWriter {
             page.entries.retain(|(key, _)| table.has_key(key));
             for part in page.entries.chunks(PART_ROWS_MAX) {
                 deleted += self.delete_part(&mut tables, &table, part.to_vec()).await?;
+                if on_part(deleted).is_break() {
+                    return Ok(deleted);
+                }
             }
         }
         Ok(deleted)

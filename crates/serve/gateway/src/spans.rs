@@ -65,9 +65,15 @@ impl Gateway {
     /// Refuses a span that has keys of a table on which a counter depends. Its leader would refuse those only after others are gone.
     async fn check_uncounted(&self, span: &KeyRange) -> Result<(), GatewayError> {
         let Some(tables) = self.declarations.enforced() else { return Ok(()) };
-        for table in tables.iter().filter(|table| !tables.groupings(table.name()).is_empty()) {
-            let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else { continue };
-            let mut scan = self.client.scan(ScanOptions { span, keys_only: true, ..ScanOptions::default() });
+        let counted = Vec::from_iter(
+            tables.iter().filter(|table| !tables.groupings(table.name()).is_empty()),
+        );
+        for table in counted {
+            let Some(span) = KeyRange::prefix(&table.key().prefix()).intersect(span) else {
+                continue;
+            };
+            let mut scan =
+                self.client.scan(ScanOptions { span, keys_only: true, ..ScanOptions::default() });
             while let Some(page) = scan.next_page().await? {
                 if page.rows.iter().any(|(key, _)| tables.is_counted(key)) {
                     let name = table.name();

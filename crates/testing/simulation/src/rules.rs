@@ -235,7 +235,13 @@ const TABLE_RULES: &[Rule] = &[
 ];
 
 fn all() -> impl Iterator<Item = &'static Rule> {
-    RULES.iter().chain(TRANSACTION_RULES).chain(WATCH_RULES).chain(ROUND_RULES).chain(LEASE_RULES).chain(TABLE_RULES)
+    RULES
+        .iter()
+        .chain(TRANSACTION_RULES)
+        .chain(WATCH_RULES)
+        .chain(ROUND_RULES)
+        .chain(LEASE_RULES)
+        .chain(TABLE_RULES)
 }
 
 /// Finds the rule `name`. Fails if there is none.

@@ -1,9 +1,9 @@
 //! Declared tables on real clusters: their commands, ports, rights, cached columns and backups.
 
-use crate::common::{eventually, store_misfit};
 use crate::common::operated::Operated;
 use crate::common::operator::Operator;
 use crate::common::sql_answer::{answer, shown};
+use crate::common::{eventually, store_misfit};
 use crate::console::Running;
 use crate::postgres::fixture::{FIRST, TABLES, one_node};
 use crate::postgres::wire::{Wire, describe, parse, sync};

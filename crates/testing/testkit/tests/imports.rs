@@ -109,7 +109,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
-    ("isotherm-copier", &["flow", "backup", "client", "net", "pacer", "schema", "task", "types"]),
+    (
+        "isotherm-copier",
+        &[
+            "flow",
+            "backup",
+            "client",
+            "net",
+            "pacer",
+            "pgtypes",
+            "schema",
+            "table-writer",
+            "task",
+            "types",
+        ],
+    ),
     // Lowers writes by table for the gateway and for commands, so it has no parser of SQL.
     ("isotherm-table-writer", &["client", "pgtypes", "plan", "schema", "types", "values"]),
     // Asks the processes directly, and works without routes.
@@ -276,6 +290,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "backup",
             "client",
             "copier",
+            "schema",
+            "table-writer",
             "jepsen",
             "meta",
             "net",

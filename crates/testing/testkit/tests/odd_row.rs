@@ -1,9 +1,9 @@
 //! With one odd row in a generated table, every port gives the result of an independent calculation, or an error that names the row.
 
-use crate::common::{client, store_misfit};
 use crate::common::operated::Operated;
 use crate::common::script::CommandOutput;
 use crate::common::sql_answer::shown;
+use crate::common::{client, store_misfit};
 use crate::postgres::fixture::{FIRST, connect, one_node};
 use crate::postgres::wire::Wire;
 use crate::redis_spans::field;

@@ -26,11 +26,11 @@ impl CountedRows {
         Self { writer: TableWriter::new(client.clone()), client, tables: Mutex::default() }
     }
 
-    /// Reads the declarations again. Returns whether they have a counter for one of `keys`.
-    pub async fn learn(&self, keys: impl IntoIterator<Item = &Key>) -> Result<bool, ClientError> {
+    /// Reads the declarations again. Returns whether they have a counter for one of `rows`.
+    pub async fn learn(&self, rows: &[Row]) -> Result<bool, ClientError> {
         let tables = Arc::new(declared(&self.client).await?);
         *self.tables.lock() = tables.clone();
-        Ok(keys.into_iter().any(|key| tables.is_counted(key)))
+        Ok(rows.iter().any(|row| tables.is_counted(&row.0)))
     }
 
     /// Writes those of `rows` that are known to be counted, and returns the others. It leaves out the keys of counters, which an
@@ -43,9 +43,11 @@ impl CountedRows {
             }
             let commit = self.changes(&tables, &rows).await?;
             match self.writer.commit(&tables, &commit).await? {
-                Ok(_) => return Ok(rows.into_iter().filter(|row| !tables.is_counted(&row.0)).collect()),
+                Ok(_) => {
+                    return Ok(rows.into_iter().filter(|row| !tables.is_counted(&row.0)).collect());
+                }
                 Err(Refusal::Duplicate(_) | Refusal::Changed(_)) => {}
-                Err(Refusal::DeclarationsChanged) => self.learn([]).await.map(drop)?,
+                Err(Refusal::DeclarationsChanged) => self.learn(&[]).await.map(drop)?,
                 Err(refusal) => {
                     let why = refusal.error(&tables, &commit).message;
                     return Err(ClientError::new(ErrorKind::Condition, why));
@@ -58,7 +60,9 @@ impl CountedRows {
 
     /// What the counted `rows` change as of now. A repeated import changes nothing.
     async fn changes(&self, tables: &Tables, rows: &[Row]) -> Result<Commit, ClientError> {
-        let counted = Vec::from_iter(rows.iter().filter_map(|row| Some((counted_table(tables, &row.0)?, row))));
+        let counted = Vec::from_iter(
+            rows.iter().filter_map(|row| Some((counted_table(tables, &row.0)?, row))),
+        );
         let keys = counted.iter().map(|(_, row)| row.0.clone()).collect();
         let (mut stored, mut commit) = (self.client.read_rows(keys, None, None), Commit::default());
         for (table, (key, value, kind, expiry)) in counted {

@@ -4,7 +4,9 @@
 //! number of removed keys is exact unless an outcome is unknown.
 
 use crate::tables::{client_error, declared, feeds_counter, within};
-use isotherm_client::{Client, ClientError, DeleteKind, DeleteProgress, ScanOptions, Write, WriteResult};
+use isotherm_client::{
+    Client, ClientError, DeleteKind, DeleteProgress, ScanOptions, Write, WriteResult,
+};
 use isotherm_schema::Tables;
 use isotherm_table_writer::TableWriter;
 use isotherm_types::KeyRange;
@@ -66,7 +68,8 @@ struct Deletion<'a> {
 impl Deletion<'_> {
     async fn run(self, span: KeyRange) -> Result<(), DeleteError> {
         let tables = declared(self.client).await?;
-        let counted = Vec::from_iter(within(&tables, &span).filter(|table| feeds_counter(&tables, table)));
+        let counted =
+            Vec::from_iter(within(&tables, &span).filter(|table| feeds_counter(&tables, table)));
         for table in &counted {
             let before = *self.count.borrow();
             let mut on_part = |deleted| self.note(before + deleted);
@@ -75,9 +78,13 @@ impl Deletion<'_> {
             self.check_stop()?;
         }
         // A leader refuses a whole page for one key of a counter, so the other keys among those are deleted by their names.
-        let prefixes = Vec::from_iter(counted.iter().map(|table| KeyRange::prefix(&table.key().prefix())));
-        let bounds = prefixes.iter().flat_map(|prefix| [prefix.start().clone(), prefix.end().clone()]);
-        let inner = BTreeSet::from_iter(bounds.filter(|key| !key.is_empty() && span.contains(key) && key != span.start()));
+        let prefixes =
+            Vec::from_iter(counted.iter().map(|table| KeyRange::prefix(&table.key().prefix())));
+        let bounds =
+            prefixes.iter().flat_map(|prefix| [prefix.start().clone(), prefix.end().clone()]);
+        let inner = BTreeSet::from_iter(
+            bounds.filter(|key| !key.is_empty() && span.contains(key) && key != span.start()),
+        );
         for part in span.split_at(&Vec::from_iter(inner)).unwrap_or_else(|| vec![span.clone()]) {
             match prefixes.iter().any(|prefix| prefix.overlaps(&part)) {
                 true => self.delete_uncounted(&tables, part).await?,
@@ -99,7 +106,8 @@ impl Deletion<'_> {
     async fn delete_all(self, span: KeyRange) -> Result<(), DeleteError> {
         let (before, mut progress) = (*self.count.borrow(), DeleteProgress::default());
         let mut on_page = |progress: DeleteProgress| self.note(before + progress.deleted);
-        let ended = self.client.delete_span(span, DeleteKind::Sparing, &mut progress, &mut on_page).await;
+        let ended =
+            self.client.delete_span(span, DeleteKind::Sparing, &mut progress, &mut on_page).await;
         self.count.send_replace(before + progress.deleted);
         if ended?.is_break() { Err(DeleteError::Interrupted) } else { Ok(()) }
     }
@@ -109,7 +117,9 @@ impl Deletion<'_> {
         let mut scan = self.client.scan(ScanOptions { span, ..ScanOptions::default() });
         while let Some(page) = scan.next_page().await? {
             let uncounted = page.rows.into_iter().filter(|(key, _)| !tables.is_counted(key));
-            let writes = Vec::from_iter(uncounted.map(|(key, row)| Write::RemoveVersion { key, ts: row.ts }));
+            let writes = Vec::from_iter(
+                uncounted.map(|(key, row)| Write::RemoveVersion { key, ts: row.ts }),
+            );
             if !writes.is_empty() {
                 let is_gone = |result: &&WriteResult| matches!(result, WriteResult::Deleted(deleted) if deleted.existed);
                 let removed = self.client.write_all(writes).await?.iter().filter(is_gone).count();

@@ -115,7 +115,7 @@ async fn write_rows(
         match (client.execute_bulk(actions(&rows), pace).await, counted) {
             // The other ranges may have taken their rows, and take them again.
             (Err(error), Some(counted)) if needs_write_by_table(&error) => {
-                if !counted.learn(rows.iter().map(|row| &row.0)).await? {
+                if !counted.learn(&rows).await? {
                     return Err(error);
                 }
             }
@@ -290,7 +290,8 @@ impl BulkWriter {
         }
         let batch = std::mem::take(&mut worker.next);
         worker.sent = Some(batch.first_line);
-        let (client, pace, counted) = (self.client.clone(), self.pace.clone(), self.counted.clone());
+        let (client, pace, counted) =
+            (self.client.clone(), self.pace.clone(), self.counted.clone());
         let start = self
             .limiter
             .as_mut()

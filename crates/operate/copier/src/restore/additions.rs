@@ -51,7 +51,11 @@ impl TablesOfRows {
     fn settings(&self) -> Vec<String> {
         let (mut all, mut next) = (self.found.clone(), 0);
         while let Some(setting) = all.get(next) {
-            let counters = self.all.get(&table_name(setting)).into_iter().flat_map(|table| &table.declaration().counters);
+            let counters = self
+                .all
+                .get(&table_name(setting))
+                .into_iter()
+                .flat_map(|table| &table.declaration().counters);
             for (table, _) in counters.flat_map(Counter::bound_columns) {
                 let setting = format!("{}{table}", Table::SETTING);
                 if !all.contains(&setting) {
@@ -65,7 +69,9 @@ impl TablesOfRows {
 
     /// Notes a restored row by its `key` in the backup.
     pub fn note(&mut self, key: &[u8], value: &[u8], kind: ValueKind) {
-        if self.refused.is_none() && (self.all.is_counted(key) || self.all.check(key, value, kind).is_err()) {
+        if self.refused.is_none()
+            && (self.all.is_counted(key) || self.all.check(key, value, kind).is_err())
+        {
             self.refused = Some(Key::copy_from_slice(key));
         }
         let with_row = self.open.extract_if(.., |(_, table)| table.has_key(key));
@@ -149,7 +155,9 @@ pub async fn choose(
     let (known, new): (Vec<_>, Vec<_>) =
         declared.partition(|(name, _)| current.contains_key(*name));
     if !options.settings {
-        let differing = known.iter().filter(|(name, text)| !current.get(*name).is_some_and(|now| declare_the_same(now, text)));
+        let differing = known.iter().filter(|(name, text)| {
+            !current.get(*name).is_some_and(|now| declare_the_same(now, text))
+        });
         refuse(differing.map(|(name, _)| *name), RestoreError::OtherTables)?;
     }
     if current.keys().filter(|name| is_table(name)).count() + new.len() > TABLES_MAX {

@@ -54,7 +54,7 @@ pub fn declare_the_same(one: &str, other: &str) -> bool {
 /// Makes the counters stale that depend on keys in `span`, and returns their names.
 pub async fn suspend(client: &Client, span: &KeyRange) -> Result<BTreeSet<String>, RestoreError> {
     let mut names = BTreeSet::new();
-    let mut edit = |tables: &Tables| {
+    let mut edit = |tables: &Tables| -> Result<Edits, DefineError> {
         names = fed_by(tables, within(tables, span).map(Table::name));
         Ok(stale(tables, &names))
     };
@@ -64,9 +64,13 @@ pub async fn suspend(client: &Client, span: &KeyRange) -> Result<BTreeSet<String
 
 /// Declares those of the `saved` tables that have a counter, or on which one depends, and takes them out of `saved`. Returns the
 /// names of their counters, which are stale.
-pub async fn declare(client: &Client, saved: &mut Settings) -> Result<BTreeSet<String>, RestoreError> {
-    let (backup, mut names, mut declared) = (Tables::of_settings(&*saved), BTreeSet::new(), Vec::new());
-    let mut edit = |tables: &Tables| {
+pub async fn declare(
+    client: &Client,
+    saved: &mut Settings,
+) -> Result<BTreeSet<String>, RestoreError> {
+    let (backup, mut names, mut declared) =
+        (Tables::of_settings(&*saved), BTreeSet::new(), Vec::new());
+    let mut edit = |tables: &Tables| -> Result<Edits, DefineError> {
         let is_counted = |table: &&Table| {
             [&backup, tables].iter().any(|all| all.counters_fed_by(table.name()).next().is_some())
         };
@@ -103,7 +107,9 @@ pub async fn build(
         }
         match writer.repair(name).await {
             Ok(_) => {}
-            Err(DefineError::Statement(error)) => warn(RestoreWarning::CounterNotBuilt(name.clone(), error.message)),
+            Err(DefineError::Statement(error)) => {
+                warn(RestoreWarning::CounterNotBuilt(name.clone(), error.message))
+            }
             Err(DefineError::Failed(error)) => return Err(error.into()),
         }
     }

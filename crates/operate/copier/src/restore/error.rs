@@ -4,8 +4,8 @@ use crate::CopyError;
 use crate::bulk::DeleteError;
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
-use isotherm_types::{Key, Timestamp};
 use isotherm_types::limits::{KEY_BYTES_MAX, TABLES_MAX};
+use isotherm_types::{Key, Timestamp};
 use thiserror::Error;
 use tokio::task::JoinError;
 

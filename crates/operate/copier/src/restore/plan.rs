@@ -236,7 +236,9 @@ async fn check_writes(
     let mut probes = stream::iter(keys).map(probe).buffer_unordered(PROBES_AT_ONCE);
     while let Some(outcome) = probes.next().await {
         // A table judges a write last, and takes the restored rows although it refuses this one.
-        let outcome = outcome.err().filter(|error| error.violation().is_none() || (!is_admin && needs_write_by_table(error)));
+        let outcome = outcome.err().filter(|error| {
+            error.violation().is_none() || (!is_admin && needs_write_by_table(error))
+        });
         if let Some(mut error) = outcome {
             // It changes nothing, even if it is applied.
             if error.kind == ErrorKind::Indeterminate {

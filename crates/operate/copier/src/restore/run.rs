@@ -50,7 +50,10 @@ impl RestorePlan {
         // Last, so that no statement takes a part of a new table for all of it.
         if self.options.settings || !self.additions.tables.is_empty() {
             let mut saved = self.settings.clone();
-            stale.extend(step(stop, counters::declare(&self.client, &mut saved), RestoreStage::Settings).await?);
+            stale.extend(
+                step(stop, counters::declare(&self.client, &mut saved), RestoreStage::Settings)
+                    .await?,
+            );
             let written = settings::write(&self.client, &saved, &mut warn);
             step(stop, written, RestoreStage::Settings).await?;
         }
@@ -72,7 +75,8 @@ async fn restore_rows(
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
         let warn = |warning| on_event(RestoreEvent::Warning(RestoreWarning::Presplit(warning)));
         step(stop, presplit(client, bounds.clone(), pieces, warn), RestoreStage::Splitting).await?;
-        *stale = step(stop, counters::suspend(client, &target.span), RestoreStage::Splitting).await?;
+        *stale =
+            step(stop, counters::suspend(client, &target.span), RestoreStage::Splitting).await?;
     }
     let mut removed = None;
     if plan.has_rows && options.existing == ExistingRows::Remove {
@@ -98,8 +102,7 @@ async fn restore_rows(
             false => Timestamp::ZERO,
         };
         let bulk_writer = BulkWriter::of_restore(client.clone(), options.speed, plan.is_admin);
-        write(bulk_writer, backup, target, skip_until, on_event)
-            .await?;
+        write(bulk_writer, backup, target, skip_until, on_event).await?;
         let (rows, digest, read_at) =
             digest_with_timestamps(client, &spans, None, target.new.len()).await?;
         let expired = plan.expired_in(spans.into_iter().zip(read_at).collect()).await?;

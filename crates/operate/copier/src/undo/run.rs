@@ -141,7 +141,9 @@ impl Undo {
     async fn read(&self, batches: &mut Batches<'_>) -> Result<Option<Vec<UndoStep>>, UndoError> {
         let mut steps = batches.read().await?;
         // They follow their rows.
-        steps.iter_mut().for_each(|steps| steps.retain(|step| !self.tables.is_counter_key(step.key())));
+        steps
+            .iter_mut()
+            .for_each(|steps| steps.retain(|step| !self.tables.is_counter_key(step.key())));
         for step in steps.iter_mut().flatten() {
             if self.keeps_renewed && step.is_renewed() {
                 step.verdict = Verdict::Spared;

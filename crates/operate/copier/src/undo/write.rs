@@ -58,7 +58,11 @@ pub(super) async fn write(
 }
 
 /// Writes `steps`, of which all or none are counted, in one transaction. The inner error is the position of one whose key has changed.
-async fn send(client: &Client, tables: &Tables, steps: &[UndoStep]) -> Result<Result<Timestamp, usize>, ClientError> {
+async fn send(
+    client: &Client,
+    tables: &Tables,
+    steps: &[UndoStep],
+) -> Result<Result<Timestamp, usize>, ClientError> {
     let changes = Vec::from_iter(steps.iter().filter_map(|step| step.by_table(tables)));
     if !changes.is_empty() {
         // The rows were within their bounds then, and a quota may come back only after the rows that need it.
@@ -66,7 +70,9 @@ async fn send(client: &Client, tables: &Tables, steps: &[UndoStep]) -> Result<Re
         return match TableWriter::new(client.clone()).commit(tables, &commit).await? {
             Ok(ts) => Ok(Ok(ts)),
             Err(Refusal::Duplicate(position) | Refusal::Changed(position)) => Ok(Err(position)),
-            Err(refusal) => Err(ClientError::new(ErrorKind::Condition, refusal.error(tables, &commit).message)),
+            Err(refusal) => {
+                Err(ClientError::new(ErrorKind::Condition, refusal.error(tables, &commit).message))
+            }
         };
     }
     let actions = steps.iter().flat_map(UndoStep::actions).collect();

@@ -30,6 +30,7 @@ impl From<GatewayError> for Status {
 
 /// The gRPC status of an error of the client.
 fn status(error: ClientError) -> Status {
+    let broken = error.violation().map(|rule| ("sqlstate".to_owned(), rule.sqlstate.clone()));
     let ClientError { kind, message, retry_after, safe_point, .. } = error;
     // A leader that has refused an attempt as overloaded is late, but has its quorum.
     let is_late = kind == ErrorKind::Unavailable && has_met_overload();
@@ -38,8 +39,8 @@ fn status(error: ClientError) -> Status {
         ErrorKind::Busy => Some(retry_after.unwrap_or(BUSY_PAUSE)),
         _ => retry_after,
     };
-    let point = safe_point.map(|ts| ("safe_point".to_owned(), ts.get().to_string()));
-    build(reason(kind), message, retry_after, point)
+    let detail = safe_point.map(|ts| ("safe_point".to_owned(), ts.get().to_string())).or(broken);
+    build(reason(kind), message, retry_after, detail)
 }
 
 /// The status of a request that is refused before it has any effect.

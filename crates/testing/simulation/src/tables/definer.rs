@@ -30,7 +30,8 @@ struct Repeated {
 
 impl Repeated {
     /// A write, a transaction within a range, and one over two.
-    const KEYS: [&[&str]; 3] = [&["events/c0/r"], &["events/c1/r", "events/c1/s"], &["events/c0/s", "events/c2/r"]];
+    const KEYS: [&[&str]; 3] =
+        [&["events/c0/r"], &["events/c1/r", "events/c1/s"], &["events/c0/s", "events/c2/r"]];
 
     async fn send(&self, client: &Client) -> Result<(), ClientError> {
         if let [key] = self.keys {
@@ -57,7 +58,12 @@ impl Definer {
         for round in 1..=ROUNDS {
             let counter = self.create_counter(round).await?;
             match self.rng.u8(..3) {
-                0 => self.define(&format!("ALTER TABLE events ADD COLUMN IF NOT EXISTS note{round} text")).await.map(drop)?,
+                0 => self
+                    .define(&format!(
+                        "ALTER TABLE events ADD COLUMN IF NOT EXISTS note{round} text"
+                    ))
+                    .await
+                    .map(drop)?,
                 1 if counter.is_by_customer => self.change_bound(&counter).await?,
                 _ => self.constrain(round).await?,
             }
@@ -72,15 +78,25 @@ impl Definer {
 
     async fn create_counter(&mut self, round: u32) -> anyhow::Result<Counter> {
         let applied = self.write_with_ids().await;
-        let counter = Counter { name: format!("used{round}"), is_by_customer: self.rng.u8(..4) > 0 };
-        let rest = if counter.is_by_customer { "(customer) SUM (units) MAX quotas.units" } else { "() SUM (units)" };
+        let counter =
+            Counter { name: format!("used{round}"), is_by_customer: self.rng.u8(..4) > 0 };
+        let rest = if counter.is_by_customer {
+            "(customer) SUM (units) MAX quotas.units"
+        } else {
+            "() SUM (units)"
+        };
         self.shared.in_force.borrow_mut().counter = None;
-        let since = self.define(&format!("CREATE COUNTER IF NOT EXISTS {} ON events {rest}", counter.name)).await?;
+        let since = self
+            .define(&format!("CREATE COUNTER IF NOT EXISTS {} ON events {rest}", counter.name))
+            .await?;
         self.shared.in_force.borrow_mut().counter = Some(counter.clone());
-        self.shared.in_force.borrow_mut().bound = counter.is_by_customer.then_some((since, Bound::Quota));
+        self.shared.in_force.borrow_mut().bound =
+            counter.is_by_customer.then_some((since, Bound::Quota));
         for write in applied {
             match write.send(&self.client).await {
-                Err(error) if error.violation().is_some() => bail!("a retry of an applied write is refused: {error}"),
+                Err(error) if error.violation().is_some() => {
+                    bail!("a retry of an applied write is refused: {error}")
+                }
                 Err(_) => {}
                 Ok(()) => self.shared.count("retry across a change"),
             }
@@ -106,7 +122,8 @@ impl Definer {
     async fn change_bound(&mut self, counter: &Counter) -> anyhow::Result<()> {
         let limit = self.rng.i64(5..30);
         self.shared.in_force.borrow_mut().bound = None;
-        let since = self.define(&format!("ALTER COUNTER {} SUM (units) MAX {limit}", counter.name)).await?;
+        let since =
+            self.define(&format!("ALTER COUNTER {} SUM (units) MAX {limit}", counter.name)).await?;
         self.shared.in_force.borrow_mut().bound = Some((since, Bound::Constant(limit)));
         sleep(DWELL).await;
         Ok(())
@@ -127,7 +144,8 @@ impl Definer {
             sleep(DWELL).await;
             audit::constraint(&client, &shared).await?;
             shared.in_force.borrow_mut().constraint = None;
-            self.define(&format!("ALTER TABLE checked DROP CONSTRAINT IF EXISTS positive{round}")).await?;
+            self.define(&format!("ALTER TABLE checked DROP CONSTRAINT IF EXISTS positive{round}"))
+                .await?;
         }
         Ok(())
     }

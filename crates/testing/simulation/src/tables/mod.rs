@@ -47,7 +47,8 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
     let own = shared.clone();
     let mut summary = life.live(move |control, addresses, rng| {
         let hosts = [(1..=metas).collect(), (FIRST_NODE..FIRST_NODE + NODES).collect()];
-        Scenario { addresses, hosts, control, rng, shared: own, uses_leases: uses_leases(seed) }.run()
+        Scenario { addresses, hosts, control, rng, shared: own, uses_leases: uses_leases(seed) }
+            .run()
     })?;
     summary.events.extend(shared.counts.take());
     Ok(summary)
@@ -72,7 +73,9 @@ impl Scenario {
         let (short, mut writers) = (self.client(Timeouts::Short)?, Vec::new());
         for (number, kind) in WriterKind::ALL.into_iter().enumerate() {
             let client = if number % 3 == 0 { short.clone() } else { client.clone() };
-            writers.push(Writer::new(kind, client, self.rng.fork(), shared.clone()).run().boxed_local());
+            writers.push(
+                Writer::new(kind, client, self.rng.fork(), shared.clone()).run().boxed_local(),
+            );
         }
         let definer = Definer {
             client: client.clone(),
@@ -102,7 +105,10 @@ impl Scenario {
         wait_for_ranges(client, 2).await?;
         // A new cluster raises its version a moment after its start.
         for statement in schema::definitions() {
-            wait_for(&statement, async || anyhow::Ok(client.execute_sql(statement.as_str()).await?)).await?;
+            wait_for(&statement, async || {
+                anyhow::Ok(client.execute_sql(statement.as_str()).await?)
+            })
+            .await?;
         }
         for key in SPLITS {
             wait_for("a split", async || anyhow::Ok(client.admin().split(key).await?)).await?;

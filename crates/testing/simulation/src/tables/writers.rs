@@ -36,8 +36,15 @@ pub enum WriterKind {
 }
 
 impl WriterKind {
-    pub const ALL: [Self; 7] =
-        [Self::Misfits, Self::Plain, Self::Spanning, Self::Statements, Self::Batches, Self::Lowering, Self::Quotas];
+    pub const ALL: [Self; 7] = [
+        Self::Misfits,
+        Self::Plain,
+        Self::Spanning,
+        Self::Statements,
+        Self::Batches,
+        Self::Lowering,
+        Self::Quotas,
+    ];
 }
 
 pub struct Writer {
@@ -58,8 +65,11 @@ impl Writer {
     /// Writes until the life stops.
     pub async fn run(self) -> anyhow::Result<()> {
         // The audit of a bound counts on one change of a quota at a timestamp.
-        let (in_flight_max, period_ms) =
-            if self.kind == WriterKind::Quotas { (1, 3 * PERIOD_MS) } else { (IN_FLIGHT_MAX, PERIOD_MS) };
+        let (in_flight_max, period_ms) = if self.kind == WriterKind::Quotas {
+            (1, 3 * PERIOD_MS)
+        } else {
+            (IN_FLIGHT_MAX, PERIOD_MS)
+        };
         let mut writes = FuturesUnordered::new();
         while !self.shared.stop.is_cancelled() {
             if writes.len() < in_flight_max {
@@ -93,7 +103,9 @@ impl Writer {
             WriterKind::Statements => {
                 let row = format!("customer = '{customer}' AND id = '{id}'");
                 let statement = match rng.u8(..4) {
-                    0 => format!("INSERT INTO events (customer, id, units) VALUES ('{customer}', '{id}', {units})"),
+                    0 => format!(
+                        "INSERT INTO events (customer, id, units) VALUES ('{customer}', '{id}', {units})"
+                    ),
                     1 => format!("UPDATE events SET units = {units} WHERE id = '{id}'"),
                     2 => format!("DELETE FROM events WHERE {row}"),
                     _ => format!("DELETE FROM events WHERE id = '{id}'"),
@@ -103,7 +115,10 @@ impl Writer {
             WriterKind::Batches => return self.insert_batch(&customer, &mut rng).await,
             WriterKind::Lowering => return self.insert_lowered(&customer, key, units).await,
             WriterKind::Quotas => {
-                let statement = format!("UPDATE quotas SET units = {} WHERE customer = '{customer}'", rng.i64(5..40));
+                let statement = format!(
+                    "UPDATE quotas SET units = {} WHERE customer = '{customer}'",
+                    rng.i64(5..40)
+                );
                 self.client.execute_sql(statement.as_str()).await.map(drop)
             }
         };

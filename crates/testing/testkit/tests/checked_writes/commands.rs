@@ -60,10 +60,12 @@ async fn restores(operator: &Operated, client: &Client) {
     // The copy of the quota that came with the rows is no quota.
     assert!(client.execute_sql("INSERT INTO events VALUES ('cole', 'e9', 1)").await.is_err());
 
-    execute(client, "DROP COUNTER used; DROP TABLE events; DROP TABLE quotas; DROP TABLE notes").await;
+    execute(client, "DROP COUNTER used; DROP TABLE events; DROP TABLE quotas; DROP TABLE notes")
+        .await;
     operator.ok(&format!("restore {part} --yes"));
     assert_used(client, "acme 34").await;
-    let refused = client.execute_sql("INSERT INTO events VALUES ('acme', 'e9', 1)").await.unwrap_err();
+    let refused =
+        client.execute_sql("INSERT INTO events VALUES ('acme', 'e9', 1)").await.unwrap_err();
     assert!(refused.message.contains("quotas has no row"), "{refused}");
     operator.ok(&format!("restore {saved} --overwrite --yes"));
     assert_used(client, "acme 34; bolt 7").await;

@@ -26,14 +26,19 @@ async fn execute(client: &Client, statements: &str) {
 
 async fn split(client: &Client, keys: &[&'static str]) {
     for key in keys {
-        let split = async || client.admin().split(*key).await.map(drop).map_err(|error| error.message);
+        let split =
+            async || client.admin().split(*key).await.map(drop).map_err(|error| error.message);
         eventually(Duration::from_secs(30), split).await;
     }
 }
 
 /// Asserts that a write is refused with this SQLSTATE, and that its message has all `words`.
 #[track_caller]
-fn assert_refused<T: std::fmt::Debug>(written: Result<T, ClientError>, state: &str, words: &[&str]) {
+fn assert_refused<T: std::fmt::Debug>(
+    written: Result<T, ClientError>,
+    state: &str,
+    words: &[&str],
+) {
     let error = written.unwrap_err();
     assert_eq!(error.violation().map(|rule| rule.sqlstate.as_str()), Some(state), "{error:?}");
     assert!(words.iter().all(|word| error.message.contains(word)), "{error}");
@@ -47,7 +52,8 @@ const COUNTED: &str = "CREATE TABLE quotas (customer text PRIMARY KEY, units big
 
 /// Asserts that the counter and the rows of [`COUNTED`] both have these sums.
 async fn assert_used(client: &Client, expected: &str) {
-    let summed = answer(client, "SELECT customer, sum(units) FROM events GROUP BY 1 ORDER BY 1").await;
+    let summed =
+        answer(client, "SELECT customer, sum(units) FROM events GROUP BY 1 ORDER BY 1").await;
     let counted = answer(client, "SELECT customer, units FROM used ORDER BY 1").await;
     assert_eq!([summed, counted], [expected, expected]);
 }

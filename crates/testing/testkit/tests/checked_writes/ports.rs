@@ -5,14 +5,17 @@ use crate::common::channel;
 use crate::common::operated::Operated;
 use crate::redis_transactions::pipeline;
 use futures::future::join_all;
-use isotherm_client::{Action, Client, ErrorKind, RequestId, TransactOptions, TransactOutcome, Write};
+use isotherm_client::{
+    Action, Client, ErrorKind, RequestId, TransactOptions, TransactOutcome, Write,
+};
 use isotherm_proto::v1::PutRequest;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_testkit::Member;
 use std::time::Duration;
 use tonic_types::StatusExt;
 
-const ORDERS: &str = "CREATE TABLE orders (id text PRIMARY KEY, units bigint NOT NULL CHECK (units > 0), note text)
+const ORDERS: &str =
+    "CREATE TABLE orders (id text PRIMARY KEY, units bigint NOT NULL CHECK (units > 0), note text)
     WITH (key = 'redis/0/o/{id}')";
 const NODE: Member = Member::Node(0);
 
@@ -34,17 +37,26 @@ async fn rust_client(client: &Client) {
         assert_refused(client.transact(actions).await, "22P02", &["0.5"]);
     }
     assert_eq!(client.get("a").await.unwrap(), None);
-    let batch = [("3", "1"), ("4", "0"), ("5", "1")].map(|(id, units)| (vec![order(id, units)], TransactOptions::default()));
+    let batch = [("3", "1"), ("4", "0"), ("5", "1")]
+        .map(|(id, units)| (vec![order(id, units)], TransactOptions::default()));
     let outcomes = client.transact_many(batch.into()).await.unwrap();
     assert_eq!(Vec::from_iter(outcomes.iter().map(Result::is_ok)), [true, false, true]);
 }
 
 async fn grpc(operator: &Operated) {
-    let mut kv = KvClient::new(channel(operator.cluster.process(NODE).spec().listen).await.unwrap());
-    let put = PutRequest { key: "redis/0/o/6".into(), value: r#"{"units":-1}"#.into(), ..PutRequest::default() };
+    let mut kv =
+        KvClient::new(channel(operator.cluster.process(NODE).spec().listen).await.unwrap());
+    let put = PutRequest {
+        key: "redis/0/o/6".into(),
+        value: r#"{"units":-1}"#.into(),
+        ..PutRequest::default()
+    };
     let status = kv.put(put).await.unwrap_err();
     let metadata = status.get_details_error_info().unwrap().metadata;
-    assert_eq!((status.code(), &*metadata["applied"], &*metadata["sqlstate"]), (tonic::Code::InvalidArgument, "no", "23514"));
+    assert_eq!(
+        (status.code(), &*metadata["applied"], &*metadata["sqlstate"]),
+        (tonic::Code::InvalidArgument, "no", "23514")
+    );
 }
 
 async fn redis(operator: &Operated) {
@@ -69,7 +81,9 @@ async fn redis(operator: &Operated) {
     }
     // Scripts with the same first key share a commit.
     let script = async |units: i32| {
-        let line = format!(r#"EVAL redis.call('incr',KEYS[1])return(redis.call('set',KEYS[2],ARGV[1])) 2 calls o/s{units} {{"units":{units}}}"#);
+        let line = format!(
+            r#"EVAL redis.call('incr',KEYS[1])return(redis.call('set',KEYS[2],ARGV[1])) 2 calls o/s{units} {{"units":{units}}}"#
+        );
         operator.cluster.redis(NODE).await.run(&line).await.text() == "OK"
     };
     let succeeded = join_all((-3..13).map(script)).await;
@@ -98,7 +112,10 @@ async fn retries_and_counters(operator: &Operated, client: &Client) {
         let committed = |outcome| matches!(outcome, TransactOutcome::Committed { .. });
         [
             client.write_as(event("events/acme/r1"), Some(id(first))).await.map(|_| true),
-            client.batch_outcomes(vec![event("events/acme/r2")], Some(id(first + 1))).await.map(|all| all[0].is_ok()),
+            client
+                .batch_outcomes(vec![event("events/acme/r2")], Some(id(first + 1)))
+                .await
+                .map(|all| all[0].is_ok()),
             transact(first + 2, &["events/acme/r3"]).await.map(committed),
             transact(first + 3, &["a", "events/bolt/r4"]).await.map(committed),
         ]
@@ -114,18 +131,30 @@ async fn retries_and_counters(operator: &Operated, client: &Client) {
     let expire = Action::expire("events/acme/e1", Duration::from_secs(60));
     assert_refused(client.execute(expire, None).await, "42809", &["cannot expire"]);
     let keys = operator.ok("scan --prefix events/acme/~ --keys-only").out;
-    assert_refused(client.put(keys.lines().next().unwrap().to_owned(), "0").await, "42809", &["counter"]);
+    assert_refused(
+        client.put(keys.lines().next().unwrap().to_owned(), "0").await,
+        "42809",
+        &["counter"],
+    );
     let outdated = TransactOptions::default().lowered_by(1);
-    let error = client.transact_with(vec![event("events/acme/r5").into()], outdated).await.unwrap_err();
+    let error =
+        client.transact_with(vec![event("events/acme/r5").into()], outdated).await.unwrap_err();
     assert!(error.is_outdated() && error.kind == ErrorKind::Condition, "{error:?}");
     assert_used(client, "acme 33; bolt 6").await;
 }
 
 async fn flush(operator: &Operated, client: &Client) {
-    execute(client, "DELETE FROM orders WHERE id = 'h'; CREATE COUNTER ordered ON orders () SUM (units)").await;
+    execute(
+        client,
+        "DELETE FROM orders WHERE id = 'h'; CREATE COUNTER ordered ON orders () SUM (units)",
+    )
+    .await;
     let redis = &mut operator.cluster.redis(NODE).await;
     let reply = redis.run("FLUSHDB").await;
-    assert!(reply.is_error("nothing was deleted") && reply.is_error("DELETE FROM orders"), "{reply:?}");
+    assert!(
+        reply.is_error("nothing was deleted") && reply.is_error("DELETE FROM orders"),
+        "{reply:?}"
+    );
     assert_eq!(redis.run("GET calls").await.text(), "12");
 }
 

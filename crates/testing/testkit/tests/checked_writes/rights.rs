@@ -9,7 +9,8 @@ use isotherm_testkit::isotherm_binary;
 #[tokio::test(flavor = "multi_thread")]
 async fn limited_user_cannot_mark_a_write_as_lowered_or_restored() {
     let dir = tempfile::tempdir().unwrap();
-    let (root, _cluster) = Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), one_node());
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), one_node());
     root.until_ok("upgrade finalize");
     execute(&root.client(), COUNTED).await;
     root.ok("cert create-client acme --write events/acme/ --ca ca --out acme");
@@ -18,11 +19,19 @@ async fn limited_user_cannot_mark_a_write_as_lowered_or_restored() {
     let lowered = TransactOptions::default().lowered_by(0);
     let errors = [
         client.transact_with(vec![Action::put(key, row)], lowered).await.unwrap_err(),
-        client.transact_many(vec![(vec![Action::put(key, row)], lowered); 2]).await.unwrap().remove(0).unwrap_err(),
+        client
+            .transact_many(vec![(vec![Action::put(key, row)], lowered); 2])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap_err(),
         client.write_bulk(vec![Write::put(key, row)], &BulkPace::of_restore()).await.unwrap_err(),
     ];
     for error in errors {
-        assert!(error.kind == ErrorKind::Condition && error.message.contains("administrators"), "{error:?}");
+        assert!(
+            error.kind == ErrorKind::Condition && error.message.contains("administrators"),
+            "{error:?}"
+        );
     }
     let deleted = acme.run("delete --prefix events/acme/ --yes");
     assert!(deleted.code != 0 && deleted.err.contains("DELETE FROM events"), "{deleted:?}");

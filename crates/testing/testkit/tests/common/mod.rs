@@ -85,7 +85,11 @@ pub fn node_certs(cluster: &ProcessCluster) -> Option<std::path::PathBuf> {
 }
 
 /// Stores a row as a restore does, so that it need not fit its table.
-pub async fn store_misfit(client: &Client, key: impl Into<isotherm_client::Key>, value: impl Into<bytes::Bytes>) {
+pub async fn store_misfit(
+    client: &Client,
+    key: impl Into<isotherm_client::Key>,
+    value: impl Into<bytes::Bytes>,
+) {
     let put = isotherm_client::Write::put(key, value);
     client.write_bulk(vec![put], &isotherm_client::BulkPace::of_restore()).await.unwrap();
 }
