@@ -1,5 +1,6 @@
 //! Counts gRPC requests toward the memory budget, limits their time, and refuses them undecoded during overload.
 
+use super::refusal::refused;
 use super::throttle::{ConnectionThrottles, Ending};
 use super::{body, deadline};
 use crate::error::GatewayError;
@@ -10,6 +11,7 @@ use futures::future::BoxFuture;
 use isotherm_admission::AdmissionController;
 use isotherm_client::{has_met_overload, is_deadline_exceeded, with_caller};
 use isotherm_net::Caller;
+use isotherm_proto::v1::Reason;
 use isotherm_transport::Principal;
 use isotherm_types::Origin;
 use parking_lot::Mutex;
@@ -24,8 +26,8 @@ use tonic::{Code, Status};
 
 /// The methods that are never shed, because they need no leader of a range, and work in progress depends on them.
 const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
-/// The methods that carry many transactions.
-const WITH_MANY: [&str; 2] = ["/TransactMany", "/TransactEach"];
+/// The methods that carry many transactions, rows or statements.
+const WITH_MANY: [&str; 4] = ["/TransactMany", "/TransactEach", "/Insert", "/Execute"];
 
 /// The shortest wait in the socket that counts as overload. A call with a short deadline can be shed after less.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
@@ -74,6 +76,19 @@ pub(super) struct AdmittedCall {
     pub deadline: Option<Instant>,
     /// The call itself tells the throttle how its transactions have ended, because no status shows that.
     pub throttle: Arc<ConnectionThrottles>,
+}
+
+impl AdmittedCall {
+    pub fn take<M>(request: &mut tonic::Request<M>) -> Result<Self, Status> {
+        let call = request.extensions_mut().remove();
+        call.ok_or_else(|| refused(Reason::Internal, "the call was not admitted"))
+    }
+
+    /// Tells the throttle whether overload has made most of the call fail.
+    pub fn note_end(&self, is_overloaded: bool) {
+        let ending = if is_overloaded { Ending::Overloaded } else { Ending::Answered };
+        self.throttle.note(self.origin.connection, ending, Instant::now());
+    }
 }
 
 /// A service whose requests take memory from the budget as they arrive, also before they are complete.

@@ -7,7 +7,7 @@ use super::kv_convert::{
 };
 use super::live::Live;
 use super::refusal::{invalid, refused};
-use super::{query, transact, transact_many, watch};
+use super::{execute, insert, query, transact, transact_many, watch};
 use crate::execute::{Gateway, TtlSet};
 use crate::request::{
     Access, Batch, Get, GetMany, GetTtl, Hold, Now, Release, SetTtl, UsesData, WriteOne,
@@ -40,7 +40,7 @@ impl Kv for KvGateway {
     type ScanStream = ResponseStream<pb::ScanPage, Status>;
     type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
     type QueryStream = ResponseStream<pb::QueryResponse, Status>;
-    type ExecuteStream = ResponseStream<pb::ExecuteResponse, Status>;
+    type ExecuteStream = execute::Results;
     type WatchStream = ResponseStream<pb::WatchResponse, Status>;
     type TransactEachStream = transact_many::Outcomes;
     type WatchAggregateStream = Self::AggregateStream;
@@ -192,12 +192,12 @@ impl Kv for KvGateway {
         Ok(Response::new(query::start(self.0.clone(), r)))
     }
 
-    async fn insert(&self, _: Request<pb::InsertRequest>) -> Reply<pb::InsertResponse> {
-        Err(Status::unimplemented("Insert"))
+    async fn insert(&self, r: Request<pb::InsertRequest>) -> Reply<pb::InsertResponse> {
+        insert::run(&self.0, r).await.map(Response::new)
     }
 
-    async fn execute(&self, _: Request<pb::ExecuteRequest>) -> Reply<Self::ExecuteStream> {
-        Err(Status::unimplemented("Execute"))
+    async fn execute(&self, r: Request<pb::ExecuteRequest>) -> Reply<Self::ExecuteStream> {
+        execute::start(self.0.clone(), r).map(Response::new)
     }
 
     async fn watch(&self, r: Request<pb::WatchRequest>) -> Reply<Self::WatchStream> {

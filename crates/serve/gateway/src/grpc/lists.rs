@@ -11,7 +11,10 @@ use crate::execute::check_many;
 use isotherm_client::{ClientError, SizeLimit, check_transactions};
 use isotherm_proto::v1::Reason;
 use isotherm_sql::check_parameters;
-use isotherm_types::limits::MESSAGE_BYTES_MAX;
+use isotherm_types::limits::{
+    EXECUTE_STATEMENTS_MAX, INSERT_VALUES_MAX, MESSAGE_BYTES_MAX,
+    SQL_COLUMNS_MAX, TRANSACTIONS_MAX,
+};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 
@@ -20,6 +23,8 @@ pub(super) const TRANSACTION_BYTES: usize = 2 << 10;
 pub(super) const OP_BYTES: usize = 256;
 /// Approximate memory of a decoded key, text or parameter, without its bytes.
 const VALUE_BYTES: usize = 32;
+/// The same for a value of a row or of a write, which also exists in its converted form.
+const CONVERTED_BYTES: usize = 96;
 
 /// Approximate memory of a request of a routing client with its refusal, and of an operation or a part of an aggregate in it.
 const ROUTED_REQUEST_BYTES: usize = 1 << 10;
@@ -69,6 +74,18 @@ const GROUPINGS: List = List::new(&[7], VALUE_BYTES, check_groupings);
 const PARAMETERS: List = List::new(&[2], VALUE_BYTES, |count| {
     check_parameters(count, 0).map_err(|why| GatewayError::Statement(why.into()).into())
 });
+const COLUMNS: List =
+    List::new(&[2], VALUE_BYTES, |count| check_count(count, SQL_COLUMNS_MAX, "columns"));
+const ROWS: List = List::new(&[3], OP_BYTES, |count| check_count(count, TRANSACTIONS_MAX, "rows"));
+const ROW_VALUES: List = List::new(&[3, 1], CONVERTED_BYTES, check_values);
+const ROW_DEFAULTS: List = List {
+    is_packed: true,
+    // The index of a column has up to two bytes, and each counts as an item.
+    ..List::new(&[3, 2], size_of::<u32>(), |bytes| check_values(bytes / 2))
+};
+const STATEMENTS: List =
+    List::new(&[1], OP_BYTES, |count| check_count(count, EXECUTE_STATEMENTS_MAX, "statements"));
+const ALL_PARAMETERS: List = List::new(&[1, 2], CONVERTED_BYTES, check_values);
 
 /// The requests of a stream; the operations of their writes, numbered writes and transactions; their numbers; their keys;
 /// the transactions of their parts, and the operations of those; the steps of their parts.
@@ -90,6 +107,18 @@ fn status(error: ClientError) -> Status {
     GatewayError::from(error).into()
 }
 
+fn check_values(count: usize) -> Result<(), Status> {
+    check_count(count, INSERT_VALUES_MAX, "values")
+}
+
+pub(super) fn check_count(count: usize, max: usize, what: &str) -> Result<(), Status> {
+    if count <= max {
+        return Ok(());
+    }
+    let why = format!("the request has {count} {what}, and the limit is {max}: send fewer at a time");
+    Err(refused(Reason::TooLarge, why))
+}
+
 fn lists_of(method: &str) -> &'static [List] {
     match method {
         "GetMany" => &[KEYS],
@@ -98,6 +127,8 @@ fn lists_of(method: &str) -> &'static [List] {
         "TransactMany" | "TransactEach" => &[TRANSACTIONS, ALL_OPERATIONS],
         "Aggregate" | "WatchAggregate" => &[FIGURES, GROUPINGS],
         "Query" | "WatchQuery" => &[PARAMETERS],
+        "Insert" => &[COLUMNS, ROWS, ROW_VALUES, ROW_DEFAULTS],
+        "Execute" => &[STATEMENTS, ALL_PARAMETERS],
         _ => &[],
     }
 }
@@ -218,6 +249,25 @@ mod tests {
         });
         assert_limit("Query", SQL_PARAMETERS_MAX, "at most 1000 parameters", |count| {
             pb::QueryRequest { parameters: items(count), ..Default::default() }
+        });
+        assert_limit("Insert", SQL_COLUMNS_MAX, "1025 columns", |count| pb::InsertRequest {
+            columns: items(count),
+            ..Default::default()
+        });
+        assert_limit("Insert", TRANSACTIONS_MAX, "5001 rows", |count| pb::InsertRequest {
+            rows: items(count),
+            ..Default::default()
+        });
+        assert_limit("Insert", INSERT_VALUES_MAX, "200001 values", |count| {
+            let row = |count| pb::InsertRow { values: items(count), defaults: vec![0] };
+            pb::InsertRequest { rows: vec![row(9), row(count - 9)], ..Default::default() }
+        });
+        assert_limit("Execute", EXECUTE_STATEMENTS_MAX, "1001 statements", |count| {
+            pb::ExecuteRequest { statements: items(count), in_parts: false }
+        });
+        assert_limit("Execute", INSERT_VALUES_MAX, "200001 values", |count| {
+            let statement = pb::ExecuteStatement { sql: String::new(), parameters: items(count) };
+            pb::ExecuteRequest { statements: vec![statement], in_parts: false }
         });
     }
 

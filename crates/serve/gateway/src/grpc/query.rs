@@ -19,7 +19,7 @@ use prost::Message;
 use std::time::Duration;
 use tonic::{Request, Status};
 
-const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
+pub(super) const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
 
 type Responses = ResponseSender<pb::QueryResponse, Status>;
 
@@ -98,7 +98,7 @@ async fn send_all(
 pub(super) fn sql_request(request: pb::QueryRequest) -> Result<SqlRequest, GatewayError> {
     let pb::QueryRequest { sql, parameters, at, no_index, timeout_ms } = request;
     let (at, timeout) = (at.map(Timestamp), timeout_ms.map(Duration::from_millis));
-    let parameters = (1..).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
+    let parameters = parameters_of(parameters)?;
     Ok(SqlRequest { sql, parameters, at, no_index, timeout, ..SqlRequest::default() })
 }
 
@@ -121,7 +121,17 @@ pub(super) fn summary(SqlSummary { warnings, rows_read, ranges }: SqlSummary) ->
     })
 }
 
-fn parameter((number, value): (usize, pb::SqlValue)) -> Result<Value, GatewayError> {
+pub(super) fn parameters_of(values: Vec<pb::SqlValue>) -> Result<Vec<Value>, GatewayError> {
+    let parameter = |(number, value): (usize, pb::SqlValue)| {
+        value_of(value).map_err(|expected| {
+            GatewayError::invalid(format!("the parameter ${number} is not {expected}"))
+        })
+    };
+    (1..).zip(values).map(parameter).collect()
+}
+
+/// The error describes what the text of the value should have been.
+pub(super) fn value_of(value: pb::SqlValue) -> Result<Value, &'static str> {
     let (value, expected) = match value.kind {
         None => return Ok(Value::Null),
         Some(Kind::Boolean(truth)) => return Ok(Value::Bool(truth)),
@@ -138,10 +148,14 @@ fn parameter((number, value): (usize, pb::SqlValue)) -> Result<Value, GatewayErr
             (time.map(Value::Time), "a time such as 2026-03-01T12:30:00Z")
         }
     };
-    value.ok_or_else(|| GatewayError::invalid(format!("the parameter ${number} is not {expected}")))
+    value.ok_or(expected)
 }
 
 pub(super) fn rows(rows: Vec<Vec<Value>>) -> Part {
+    Part::Rows(pb::QueryRows { rows: rows.into_iter().map(row_of).collect() })
+}
+
+pub(super) fn row_of(values: Vec<Value>) -> pb::QueryRow {
     let kind = |value: Value| {
         Some(match value {
             Value::Null | Value::Invalid => return None,
@@ -153,8 +167,7 @@ pub(super) fn rows(rows: Vec<Vec<Value>>) -> Part {
                 .map_or_else(|error| Kind::Binary(error.into_bytes().into()), Kind::Text),
         })
     };
-    let row = |values: Vec<Value>| pb::QueryRow {
+    pb::QueryRow {
         values: values.into_iter().map(|value| pb::SqlValue { kind: kind(value) }).collect(),
-    };
-    Part::Rows(pb::QueryRows { rows: rows.into_iter().map(row).collect() })
+    }
 }

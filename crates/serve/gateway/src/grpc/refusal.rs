@@ -4,6 +4,7 @@
 use crate::error::GatewayError;
 use crate::memory::BUSY_PAUSE;
 use isotherm_client::{ClientError, ErrorKind, has_met_overload, is_deadline_exceeded};
+use isotherm_pgtypes::SqlState;
 use isotherm_proto::v1::{Applied, Reason, WriteFailure};
 use isotherm_types::limits;
 use std::collections::HashMap;
@@ -22,7 +23,9 @@ impl From<GatewayError> for Status {
                 Status::permission_denied(why)
             }
             GatewayError::NotRead(why) => refused(Reason::NotRead, why),
-            GatewayError::Statement(error) => GatewayError::invalid(error.message).into(),
+            GatewayError::Statement(error) => {
+                build(Reason::Invalid, error.message, None, [sqlstate(error.state)])
+            }
             GatewayError::Failed(error) => status(error),
         }
     }
@@ -43,6 +46,53 @@ fn status(error: ClientError) -> Status {
     build(reason(kind), message, retry_after, detail)
 }
 
+/// What statements have done before one of them failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    None,
+    Partial,
+    Unknown,
+}
+
+/// The status of an error of statements that may write.
+pub(super) fn of_statement(error: GatewayError, earlier: Effect) -> Status {
+    let (reason, error) = match error {
+        GatewayError::Statement(error) => {
+            let reason = match error.state {
+                SqlState::STATEMENT_COMPLETION_UNKNOWN | SqlState::SYSTEM_ERROR => Reason::OutcomeUnknown,
+                SqlState::SERIALIZATION_FAILURE | SqlState::INSUFFICIENT_RESOURCES => Reason::Busy,
+                SqlState::PROGRAM_LIMIT_EXCEEDED => Reason::TooLarge,
+                SqlState(code) if code.starts_with("23") => Reason::Condition,
+                _ => Reason::Invalid,
+            };
+            (reason, error)
+        }
+        GatewayError::Failed(error) if !error.is_definite() => {
+            (Reason::OutcomeUnknown, SqlState::STATEMENT_COMPLETION_UNKNOWN.error(error.message))
+        }
+        GatewayError::Failed(error) if error.violation().is_some() => {
+            return of_statement(GatewayError::Statement(GatewayError::Failed(error).into()), earlier);
+        }
+        error if earlier == Effect::None => return error.into(),
+        GatewayError::Failed(error) => (reason(error.kind), GatewayError::Failed(error).into()),
+        // PERMISSION_DENIED would promise that nothing was applied.
+        error @ GatewayError::Denied(_) => (Reason::Condition, error.into()),
+        error @ GatewayError::NotRead(_) => (Reason::NotRead, error.into()),
+    };
+    let applied = match earlier {
+        Effect::None => None,
+        Effect::Partial => Some("partly"),
+        Effect::Unknown => Some("unknown"),
+    };
+    let applied = applied.map(|word| ("applied".to_owned(), word.to_owned()));
+    let pause = (reason == Reason::Busy).then_some(BUSY_PAUSE);
+    build(reason, error.message, pause, applied.into_iter().chain([sqlstate(error.state)]))
+}
+
+fn sqlstate(state: SqlState) -> (String, String) {
+    ("sqlstate".to_owned(), state.0.to_owned())
+}
+
 /// The status of a request that is refused before it has any effect.
 pub(super) fn refused(reason: Reason, why: impl Into<String>) -> Status {
     build(reason, why.into(), None, None)
@@ -57,7 +107,7 @@ fn build(
     reason: Reason,
     mut message: String,
     retry_after: Option<Duration>,
-    more: Option<(String, String)>,
+    more: impl IntoIterator<Item = (String, String)>,
 ) -> Status {
     let code = match reason {
         // With more time the node would have tried again, and the caller's library would have reported this code.
@@ -163,6 +213,22 @@ mod tests {
         old.safe_point = Some(Timestamp(77));
         let (code, _, metadata, _) = details_of(old);
         assert_eq!((code, metadata["safe_point"].as_str()), (Code::OutOfRange, "77"));
+    }
+
+    #[test]
+    fn error_of_a_statement_says_no_only_if_nothing_has_taken_effect() {
+        let said = |error: GatewayError, earlier| {
+            let info = of_statement(error, earlier).get_details_error_info().unwrap();
+            format!("{} {} {}", info.reason, info.metadata["applied"], info.metadata["sqlstate"])
+        };
+        let over = || GatewayError::Statement(SqlState::CHECK_VIOLATION.error("over"));
+        assert_eq!(said(over(), Effect::None), "CONDITION no 23514");
+        assert_eq!(said(over(), Effect::Partial), "CONDITION partly 23514");
+        let lost = GatewayError::new(ErrorKind::Indeterminate, "no response");
+        assert_eq!(said(lost, Effect::None), "OUTCOME_UNKNOWN unknown 40003");
+        assert_eq!(said(GatewayError::busy("busy"), Effect::Partial), "BUSY partly 53000");
+        let denied = GatewayError::Denied("no right".to_owned());
+        assert_eq!(said(denied, Effect::Partial), "CONDITION partly 42501");
     }
 
     #[test]

@@ -6,7 +6,6 @@ use super::deadline;
 use super::lists::{OP_BYTES, TRANSACTION_BYTES};
 use super::portions::{Member, Outcome, portions};
 use super::refusal::{failure_of, invalid, refused};
-use super::throttle::Ending;
 use super::transact::{self, ResponseBudget};
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
@@ -50,10 +49,7 @@ impl Transactions {
     pub fn of(mut request: Request<pb::TransactManyRequest>) -> Result<Self, Status> {
         let (sender, now) = (Principal::of(&request), Instant::now());
         Authorized::precheck(&Now, &sender)?;
-        let admission: AdmittedCall = request
-            .extensions_mut()
-            .remove()
-            .ok_or_else(|| refused(pb::Reason::Internal, "the call was not admitted"))?;
+        let admission = AdmittedCall::take(&mut request)?;
         let is_large = request.get_ref().encoded_len() > SHARED_BYTES_MAX;
         let transactions = request.into_inner().transactions;
         if transactions.is_empty() {
@@ -213,13 +209,7 @@ impl Running<'_> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        let AdmittedCall { throttle, origin, .. } = &self.admission;
-        let ending = if self.overloaded * 2 > self.charges.len() {
-            Ending::Overloaded
-        } else {
-            Ending::Answered
-        };
-        throttle.note(origin.connection, ending, Instant::now());
+        self.admission.note_end(self.overloaded * 2 > self.charges.len());
     }
 }
 

@@ -45,6 +45,15 @@ fn messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
         };
         return ["SELECT count(*) FROM", "EXPLAIN SELECT * FROM", "DESCRIBE"].map(request).into();
     }
+    if descriptor.name() == "ExecuteStatement" {
+        let statement = |sql: &str| {
+            let mut message = DynamicMessage::new(descriptor.clone());
+            message.set_field_by_name("sql", Value::String(sql.to_owned()));
+            message
+        };
+        let all = ["INSERT INTO orders VALUES (1)", "UPDATE orders SET n = 1", "DELETE FROM orders"];
+        return all.map(statement).into();
+    }
     let plain = descriptor
         .fields()
         .filter(|field| field.containing_oneof().is_none())
@@ -68,6 +77,9 @@ fn values(field: &FieldDescriptor) -> Vec<Value> {
     let values = match field.kind() {
         Kind::Message(inner) if !field.is_map() => {
             messages(&inner).into_iter().map(Value::Message).collect()
+        }
+        Kind::String if field.full_name() == "isotherm.v1.InsertRequest.table" => {
+            vec![Value::String("orders".to_owned())]
         }
         Kind::Bytes if field.name().starts_with("end") => vec![Value::Bytes("orders/z".into())],
         Kind::Bytes => vec![Value::Bytes("orders/a".into())],
@@ -98,7 +110,8 @@ async fn call<R: Message + Debug + Default + 'static>(
         .into_inner();
     let first = responses.message().await?;
     // The refusal of a statement arrives in its stream, and can follow keep-alive messages.
-    while path.ends_with("/Query") && responses.message().await?.is_some() {}
+    let has_statement = path.ends_with("/Query") || path.ends_with("/Execute");
+    while has_statement && responses.message().await?.is_some() {}
     Ok(format!("{first:?}"))
 }
 
@@ -167,5 +180,5 @@ async fn every_method_is_refused_without_the_right_for_it() {
         let for_nodes = if method.output().name() == "RangeResponses" { 3 } else { 0 };
         for_data += usize::from(refused[2..] == [all, for_nodes]);
     }
-    assert_eq!(for_data, 21, "methods that only the owner of the keys may call");
+    assert_eq!(for_data, 23, "methods that only the owner of the keys may call");
 }
