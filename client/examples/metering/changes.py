@@ -44,7 +44,7 @@ def change(db: Client, event: Event, update: str, *parameters: Parameter) -> Row
     try:
         db.execute(f"{update} AND {EVENT}", *key, *parameters)
     except NotAppliedError as error:
-        if error.sqlstate == "23514" and "event_writes" in str(error):
+        if error.sqlstate == "23514" and str(error).startswith('counter "event_writes"'):
             return {}
         raise
     return next(iter(db.query(f"SELECT * FROM events WHERE {EVENT}", *key).records()), {})

@@ -120,7 +120,8 @@ async fn send_results(responses: &Responses, results: Vec<Written>) -> Option<()
             }
             send(responses, Part::Rows(page)).await?;
         }
-        send(responses, Part::Done(pb::StatementDone { command: command.to_owned(), count })).await?;
+        send(responses, Part::Done(pb::StatementDone { command: command.to_owned(), count }))
+            .await?;
     }
     send(responses, Part::Committed(true)).await
 }

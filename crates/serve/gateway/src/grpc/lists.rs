@@ -12,8 +12,7 @@ use isotherm_client::{ClientError, SizeLimit, check_transactions};
 use isotherm_proto::v1::Reason;
 use isotherm_sql::check_parameters;
 use isotherm_types::limits::{
-    EXECUTE_STATEMENTS_MAX, INSERT_VALUES_MAX, MESSAGE_BYTES_MAX,
-    SQL_COLUMNS_MAX, TRANSACTIONS_MAX,
+    EXECUTE_STATEMENTS_MAX, INSERT_VALUES_MAX, MESSAGE_BYTES_MAX, SQL_COLUMNS_MAX, TRANSACTIONS_MAX,
 };
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
@@ -115,7 +114,8 @@ pub(super) fn check_count(count: usize, max: usize, what: &str) -> Result<(), St
     if count <= max {
         return Ok(());
     }
-    let why = format!("the request has {count} {what}, and the limit is {max}: send fewer at a time");
+    let why =
+        format!("the request has {count} {what}, and the limit is {max}: send fewer at a time");
     Err(refused(Reason::TooLarge, why))
 }
 

@@ -59,7 +59,9 @@ pub(super) fn of_statement(error: GatewayError, earlier: Effect) -> Status {
     let (reason, error) = match error {
         GatewayError::Statement(error) => {
             let reason = match error.state {
-                SqlState::STATEMENT_COMPLETION_UNKNOWN | SqlState::SYSTEM_ERROR => Reason::OutcomeUnknown,
+                SqlState::STATEMENT_COMPLETION_UNKNOWN | SqlState::SYSTEM_ERROR => {
+                    Reason::OutcomeUnknown
+                }
                 SqlState::SERIALIZATION_FAILURE | SqlState::INSUFFICIENT_RESOURCES => Reason::Busy,
                 SqlState::PROGRAM_LIMIT_EXCEEDED => Reason::TooLarge,
                 SqlState(code) if code.starts_with("23") => Reason::Condition,
@@ -71,7 +73,10 @@ pub(super) fn of_statement(error: GatewayError, earlier: Effect) -> Status {
             (Reason::OutcomeUnknown, SqlState::STATEMENT_COMPLETION_UNKNOWN.error(error.message))
         }
         GatewayError::Failed(error) if error.violation().is_some() => {
-            return of_statement(GatewayError::Statement(GatewayError::Failed(error).into()), earlier);
+            return of_statement(
+                GatewayError::Statement(GatewayError::Failed(error).into()),
+                earlier,
+            );
         }
         error if earlier == Effect::None => return error.into(),
         GatewayError::Failed(error) => (reason(error.kind), GatewayError::Failed(error).into()),

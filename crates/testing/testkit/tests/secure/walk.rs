@@ -51,7 +51,8 @@ fn messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
             message.set_field_by_name("sql", Value::String(sql.to_owned()));
             message
         };
-        let all = ["INSERT INTO orders VALUES (1)", "UPDATE orders SET n = 1", "DELETE FROM orders"];
+        let all =
+            ["INSERT INTO orders VALUES (1)", "UPDATE orders SET n = 1", "DELETE FROM orders"];
         return all.map(statement).into();
     }
     let plain = descriptor
