@@ -17,6 +17,7 @@ use isotherm_sql::Postgres;
 use isotherm_sql::dml::{Candidate, Verb};
 use isotherm_transport::Principal;
 use isotherm_types::{Key, Timestamp};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -137,7 +138,21 @@ impl Bound<'_> {
     async fn in_parts(self, mut source: Source, run: Arc<Run>) -> Result<Written, Setback> {
         let mut parts = Parts::new(run.clone(), Some(source.query.at()));
         while let Some(all) = source.next(self.call, &run).await? {
-            source.query.protect_during(parts.write(self.call, &all)).await??;
+            let running = source.query.running.clone();
+            let mut writing = pin!(source.query.protect_during(parts.write(self.call, &all)));
+            tokio::select! {
+                biased;
+                // The part that is on its way has to end, so that the error can say how far the statement has come.
+                error = running.stopped() => {
+                    self.call.options.progress.stop();
+                    return match writing.await? {
+                        Err(Setback::Failed(GatewayError::Statement(own)))
+                            if own.state == SqlState::QUERY_CANCELED => Err(error.into()),
+                        written => written.and(Err(error.into())),
+                    };
+                }
+                written = &mut writing => written??,
+            }
         }
         Ok(parts.written())
     }

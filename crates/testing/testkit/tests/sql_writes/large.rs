@@ -60,12 +60,29 @@ async fn interrupted_parts_say_where_to_go_on(client: &Client) {
     assert_eq!(answer(client, "SELECT count(*) FROM bulk WHERE n % 100 = 4").await, "10001");
 }
 
+async fn cancelled_parts_count_their_rows(client: &Client) {
+    const COUNT: &str = "SELECT count(*) FROM numbers";
+    run(client, "CREATE TABLE numbers (n integer PRIMARY KEY)").await;
+    let long = "INSERT INTO numbers SELECT * FROM generate_series(1, 100000)";
+    let cancelling = async {
+        while answer(client, COUNT).await == "0" {}
+        let running = client.admin().queries(None).await.unwrap().queries;
+        let own = running.iter().find(|own| own.text == long).unwrap();
+        client.admin().cancel_query(own.id, None).await.unwrap();
+    };
+    let (outcome, ()) = tokio::join!(client.execute_sql_in_parts(long, |_| {}), cancelling);
+    let (error, count) = (outcome.unwrap_err(), answer(client, COUNT).await);
+    assert_eq!(error.sqlstate(), Some("57014"), "{error}");
+    assert!(error.message.contains(&format!(" {count} rows are written")), "{count}: {error}");
+}
+
 pub async fn check(client: &Client) {
     run(client, "CREATE TABLE bulk (id integer PRIMARY KEY, kind integer, n bigint CHECK (n >= 0), note text)").await;
     run(client, "CREATE COUNTER sums ON bulk (kind) SUM (n)").await;
     ten_thousand_rows_are_atomic(client).await;
     parts_change_each_row_once_beside_a_writer(client).await;
     interrupted_parts_say_where_to_go_on(client).await;
+    cancelled_parts_count_their_rows(client).await;
     let counted = answer(client, "SELECT sum(count), sum(n) FROM sums").await;
     assert_eq!(counted, answer(client, TOTALS).await);
 }
