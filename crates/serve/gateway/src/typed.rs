@@ -106,13 +106,16 @@ impl Gateway {
     }
 }
 
-pub(crate) fn page_of(rows: Vec<Vec<Value>>) -> TypedPage {
+impl TypedPage {
+/// A page that is not the last.
+pub fn of(rows: Vec<Vec<Value>>) -> Self {
     let values = rows.iter().flatten().map(|value| size_of::<Value>() + value.heap_bytes());
-    TypedPage {
+    Self {
         bytes: size_of_val(&rows[..]) + values.sum::<usize>(),
         rows,
-        ..TypedPage::default()
+        ..Self::default()
     }
+}
 }
 
 async fn send_pages(
@@ -120,7 +123,7 @@ async fn send_pages(
     responses: &ResponseSender<TypedPage, PgError>,
 ) -> Result<(), PgError> {
     let last = loop {
-        let Some(page) = run.next_rows(page_of).await? else { break TypedPage::default() };
+        let Some(page) = run.next_rows(TypedPage::of).await? else { break TypedPage::default() };
         if run.cursor()?.is_done() {
             break page;
         }

@@ -16,6 +16,8 @@ pub(crate) enum End {
     Outdated,
     /// The login or the rest of a message does not arrive.
     Incomplete,
+    /// The client has left a transaction with writes, or a `COPY FROM`, waiting for too long.
+    Abandoned,
     /// The client does not read.
     Unread,
     /// There is no memory for the rest of a message.
@@ -33,6 +35,7 @@ impl End {
             Self::Revoked => "revoked",
             Self::Outdated => "outdated",
             Self::Incomplete => "incomplete",
+            Self::Abandoned => "abandoned",
             Self::Unread => "unread",
             Self::Memory => "memory",
             Self::Fatal(error) => match error.state {
@@ -58,6 +61,7 @@ impl End {
                 SqlState::PROTOCOL_VIOLATION,
                 "the login or the rest of a message did not arrive in time",
             ),
+            Self::Abandoned => (SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, "a transaction with writes was idle for too long, and is rolled back"),
             Self::Memory => {
                 (SqlState::OUT_OF_MEMORY, "this node has no memory for the message: try again")
             }

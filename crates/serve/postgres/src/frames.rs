@@ -96,11 +96,11 @@ pub(crate) fn password_size(header: &[u8]) -> Result<usize, PgError> {
     }
 }
 
-/// The size of the message that begins with `header`. Above [`MESSAGE_BYTES_MAX`], the caller must skip it.
+/// The size of the message that begins with `header`. Above [`MESSAGE_BYTES_MAX`], the caller must skip it, or take it in pieces.
 pub(crate) fn message_size(header: &[u8]) -> Result<usize, PgError> {
     let length_max = match header.first().copied().unwrap_or(0) {
-        b'Q' | b'P' | b'B' => SKIPPED_BYTES_MAX,
-        b'C' | b'D' | b'E' | b'F' | b'd' | b'f' => MESSAGE_BYTES_MAX - 1,
+        b'Q' | b'P' | b'B' | b'd' => SKIPPED_BYTES_MAX,
+        b'C' | b'D' | b'E' | b'F' | b'f' => MESSAGE_BYTES_MAX - 1,
         b'H' | b'S' | b'X' | b'c' => LENGTH_BYTES,
         tag => return Err(violation(format!("invalid frontend message type {tag}"))),
     };
@@ -122,6 +122,14 @@ pub(crate) fn executes_unnamed(mut input: &[u8]) -> bool {
     let is_bound = skip(b'B', b"\0\0");
     skip(b'D', b"P\0");
     is_bound && skip(b'E', b"\0")
+}
+
+/// Whether the first message of `input` other than Flush is Sync.
+pub(crate) fn is_sync_next(mut input: &[u8]) -> bool {
+    while let Some(rest) = input.strip_prefix(b"H\0\0\0\x04") {
+        input = rest;
+    }
+    input.starts_with(b"S\0\0\0\x04")
 }
 
 pub(crate) fn too_long(size: usize) -> PgError {

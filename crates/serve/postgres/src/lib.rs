@@ -1,4 +1,4 @@
-//! Serves PostgreSQL clients, which can only read, through the gateway (ADR 0055).
+//! Serves PostgreSQL clients through the gateway (ADR 0055, ADR 0081).
 //!
 //! Each module imports only those above it:
 //!
@@ -7,7 +7,7 @@
 //! | `host` | what the node provides |
 //! | `end`, `frames`, `socket` | the messages of a connection, with their limits in bytes and time |
 //! | `login`, `backends` | who a client is, and how its statements are cancelled |
-//! | `command` | tells queries from the other statements, and parses those |
+//! | `command` | tells queries and writes from the other statements, and parses those |
 //! | `settings`, `transaction` | what those statements change |
 //! | `session` | the protocol after the login |
 //! | `server` | accepts connections |

@@ -6,7 +6,8 @@ use bytes::BytesMut;
 use isotherm_memory::BufferAccount;
 use isotherm_net::{Buffered, Connection, READ_BYTES, is_secured};
 use isotherm_pgtypes::{ErrorField, PgError, SqlState};
-use pgwire::messages::Message;
+use pgwire::messages::copy::CopyData;
+use pgwire::messages::{Message, PgWireFrontendMessage};
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 use std::future::poll_fn;
 use std::time::Duration;
@@ -21,6 +22,8 @@ const UNSENT_BYTES_MAX: usize = 64 << 10;
 const REPORT_BYTES_MAX: usize = 8 << 10;
 /// Enough for Bind, Describe and Execute without parameters.
 const LOOKAHEAD_BYTES: usize = 256;
+/// Time for which a write waits to learn whether it is the last one before Sync.
+const SYNC_TIMEOUT: Duration = Duration::from_millis(50);
 /// Time for the rest of a message, and for the memory that it needs.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for a client to send or to read while others lack the memory that it holds.
@@ -40,6 +43,8 @@ pub(crate) struct Socket {
     memory: BufferAccount,
     /// The size of the message that the session is handling.
     handled_bytes: usize,
+    /// What is left of a message with data of `COPY`. Those can have any size, so they are taken in pieces.
+    copy_bytes: usize,
     /// How long the client may read nothing, and how long it has read nothing.
     stream_idle: Duration,
     unread_for: Duration,
@@ -57,6 +62,7 @@ impl Socket {
             buffers: Buffered::new(client),
             memory,
             handled_bytes: 0,
+            copy_bytes: 0,
             stream_idle,
             unread_for: Duration::ZERO,
             incomplete_for: Duration::ZERO,
@@ -89,7 +95,7 @@ impl Socket {
 
     pub fn send_error(&mut self, error: &PgError) {
         let mut fields = fields("ERROR", error);
-        if error.message == STALE_STATEMENT {
+        if STALE_STATEMENT.split_once(':').is_some_and(|(words, _)| error.message.starts_with(words)) {
             // JDBC and asyncpg prepare a statement again if this function of PostgreSQL has refused it.
             fields.push((b'R', "RevalidateCachedQuery".into()));
         }
@@ -97,7 +103,8 @@ impl Socket {
     }
 
     pub fn send_notice(&mut self, notice: &PgError) {
-        self.send(&NoticeResponse::new(fields("WARNING", notice)));
+        let severity = if notice.state == SqlState::SUCCESSFUL_COMPLETION { "NOTICE" } else { "WARNING" };
+        self.send(&NoticeResponse::new(fields(severity, notice)));
     }
 
     /// Waits until all output has left this process. Cancel-safe.
@@ -155,6 +162,32 @@ impl Socket {
 
     /// The next message after the login. `is_idle` says that the client would lose nothing with its connection.
     pub async fn receive(&mut self, is_idle: bool) -> Result<Incoming, End> {
+        let header = self.next_header(is_idle).await?;
+        self.message(&header).await
+    }
+
+    /// The next message of a `COPY FROM`. Cancel-safe.
+    pub async fn receive_copy(&mut self) -> Result<Incoming, End> {
+        let header = self.next_header(false).await?;
+        if !b"dcfHS".contains(&header[0]) {
+            let why = format!("unexpected message type {} during COPY from stdin", header[0]);
+            return Err(End::Fatal(frames::violation(why)));
+        }
+        self.message(&header).await
+    }
+
+    /// Whether Sync follows. Drivers send it at once, but the network may have divided their messages.
+    pub async fn is_sync_next(&mut self) -> Result<bool, End> {
+        let mut waited = Duration::ZERO;
+        while self.buffers.input_bytes() < HEADER_BYTES && !self.buffers.is_input_closed && waited < SYNC_TIMEOUT {
+            waited += self.transfer(READ_BYTES, SYNC_TIMEOUT - waited).await?;
+        }
+        let input = self.buffers.peek(self.buffers.input_bytes().min(LOOKAHEAD_BYTES));
+        Ok(input.is_some_and(|input| frames::is_sync_next(&input)))
+    }
+
+    /// Waits for a message to begin. Within the data of `COPY`, it returns only their tag.
+    async fn next_header(&mut self, is_idle: bool) -> Result<Vec<u8>, End> {
         // A long pipeline may never have to wait.
         tokio::task::coop::consume_budget().await;
         (self.handled_bytes, self.incomplete_for, self.starved_for) = Default::default();
@@ -168,8 +201,20 @@ impl Socket {
             self.transfer(READ_BYTES, if is_secured() { IDLE_INTERVAL } else { Duration::MAX })
                 .await?;
         }
-        let header = self.peek(HEADER_BYTES).await?;
-        let size = frames::message_size(&header).map_err(End::Fatal)?;
+        if self.copy_bytes > 0 { Ok(b"d".into()) } else { self.peek(HEADER_BYTES).await }
+    }
+
+    async fn message(&mut self, header: &[u8]) -> Result<Incoming, End> {
+        if header[0] == b'd' {
+            if self.copy_bytes == 0 {
+                self.copy_bytes = frames::message_size(header).map_err(End::Fatal)? - HEADER_BYTES;
+                self.buffers.consume(HEADER_BYTES);
+            }
+            let piece = self.take(self.copy_bytes.min(self.buffers.input_bytes().max(1))).await?;
+            self.copy_bytes -= piece.len();
+            return Ok(Ok(PgWireFrontendMessage::CopyData(CopyData::new(piece.into()))));
+        }
+        let size = frames::message_size(header).map_err(End::Fatal)?;
         if size <= MESSAGE_BYTES_MAX {
             return Ok(frames::decode(&self.take(size).await?));
         }

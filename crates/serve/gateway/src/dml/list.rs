@@ -7,7 +7,7 @@ use super::options::{WriteOptions, Written};
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::sql::SqlRequest;
-use crate::typed::{description, page_of};
+use crate::typed::{TypedPage, description};
 use futures::future::BoxFuture;
 use isotherm_pgtypes::{Datum, SqlState, Type, WireFormat, Zone, decode};
 use isotherm_plan::value::Value;
@@ -81,7 +81,7 @@ impl Call<'_> {
         let mut run = gateway.begin_in_block(request(types, values), block, sender).await?;
         let columns = description(run.mode, run.cursor()?).columns;
         let (mut rows, mut memory) = (Vec::new(), gateway.read_memory());
-        while let Some(page) = run.next_rows(page_of).await? {
+        while let Some(page) = run.next_rows(TypedPage::of).await? {
             if kept + memory.bytes() + page.bytes > DRAFT_BYTES_MAX {
                 let why = "the results of the statements are too large: run the query by itself";
                 return fail(SqlState::PROGRAM_LIMIT_EXCEEDED, why);

@@ -5,12 +5,19 @@ use super::tokens::{TokenKind, Tokens};
 use crate::settings::{ISOLATION_LEVELS, NAME_BYTES_MAX};
 use isotherm_pgtypes::{PgError, SqlState};
 
+/// The modes of a transaction that a command names.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct Modes {
+    pub isolation: Option<&'static str>,
+    pub is_read_only: Option<bool>,
+}
+
 /// A command that changes nothing but the transaction and the settings.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Control {
     Begin {
         tag: &'static str,
-        isolation: Option<&'static str>,
+        modes: Modes,
     },
     End {
         commits: bool,
@@ -25,8 +32,12 @@ pub(crate) enum Control {
         value: Option<String>,
         is_local: bool,
     },
-    /// `SET TRANSACTION`, with the level of isolation, which is the only mode that matters to a reader.
-    SetTransaction(Option<&'static str>),
+    SetTransaction(Modes),
+    /// `SET SESSION CHARACTERISTICS`.
+    SetDefaults {
+ modes: Modes,
+ is_local: bool,
+ },
     /// One setting or all.
     Reset(Option<String>),
     /// A command about something that no connection has here, such as temporary tables. It only returns its tag.
@@ -38,11 +49,11 @@ pub(super) fn parse(verb: &str, tokens: &mut Tokens<'_>) -> Result<Option<Contro
     Ok(Some(match verb {
         "begin" => {
             tokens.eat_any(&["work", "transaction"]);
-            Control::Begin { tag: "BEGIN", isolation: modes(tokens, false)? }
+            Control::Begin { tag: "BEGIN", modes: modes(tokens, false)? }
         }
         "start" => {
             tokens.require("transaction")?;
-            Control::Begin { tag: "START TRANSACTION", isolation: modes(tokens, false)? }
+            Control::Begin { tag: "START TRANSACTION", modes: modes(tokens, false)? }
         }
         "commit" | "rollback" if tokens.eat("prepared") => return Err(two_phases()),
         "commit" | "end" | "rollback" | "abort" => {
@@ -84,23 +95,21 @@ fn savepoint(tokens: &mut Tokens<'_>) -> Result<String, PgError> {
     Ok(name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned())
 }
 
-/// Reads the modes of a transaction, and returns its level of isolation.
-fn modes(tokens: &mut Tokens<'_>, mut needs_one: bool) -> Result<Option<&'static str>, PgError> {
-    let mut isolation = None;
+fn modes(tokens: &mut Tokens<'_>, mut needs_one: bool) -> Result<Modes, PgError> {
+    let mut modes = Modes::default();
     while needs_one || !tokens.is_at_end() {
         if tokens.eat("isolation level") {
             let level = tokens.eat_any(ISOLATION_LEVELS);
-            isolation =
+            modes.isolation =
                 Some(level.ok_or_else(|| tokens.ahead.is_not("a level such as REPEATABLE READ"))?);
-        } else if tokens
-            .eat_any(&["read only", "read write", "deferrable", "not deferrable"])
-            .is_none()
-        {
+        } else if let Some(access) = tokens.eat_any(&["read only", "read write"]) {
+            modes.is_read_only = Some(access == "read only");
+        } else if tokens.eat_any(&["deferrable", "not deferrable"]).is_none() {
             return Err(tokens.ahead.is_not("a mode such as ISOLATION LEVEL or READ ONLY"));
         }
         needs_one = tokens.eat(",");
     }
-    Ok(isolation)
+    Ok(modes)
 }
 
 /// Reads the name after `SHOW` or `RESET`; `None` for `ALL`.
@@ -148,11 +157,7 @@ fn set(tokens: &mut Tokens<'_>) -> Result<Control, PgError> {
         return Ok(Control::SetTransaction(modes(tokens, true)?));
     }
     if tokens.eat(CHARACTERISTICS) {
-        return Ok(modes(tokens, true)?.map_or(Control::Nothing("SET"), |level| Control::Set {
-            name: "default_transaction_isolation".to_owned(),
-            value: Some(level.to_owned()),
-            is_local,
-        }));
+        return Ok(Control::SetDefaults { modes: modes(tokens, true)?, is_local });
     }
     if tokens.eat_any(&["constraints all deferred", "constraints all immediate"]).is_some() {
         return Ok(Control::Nothing("SET CONSTRAINTS"));

@@ -1,48 +1,121 @@
-//! `COPY … TO STDOUT`, with both spellings of its options.
+//! `COPY`, with both spellings of its options.
 
 use super::refusal::{self, unsupported};
 use super::tokens::{TokenKind, Tokens};
-use isotherm_pgtypes::{CopyOptions, PgError};
+use isotherm_pgtypes::{CopyOptions, PgError, SqlState};
 
 /// More options than exist, so that `CopyOptions` can name one that is repeated.
 const OPTIONS_MAX: usize = 16;
 
 type CopyOption = (String, Option<String>);
 
-/// Reads what follows `COPY`, and returns the query and the options.
-pub(super) fn parse(tokens: &mut Tokens<'_>) -> Result<(String, CopyOptions), PgError> {
-    let mut options = Vec::new();
+/// `COPY … FROM STDIN`. Names have no quotes.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct CopyFrom {
+    pub table: String,
+    /// Empty for all columns.
+    pub columns: Vec<String>,
+    pub options: CopyOptions,
+}
+
+pub(super) enum Copying {
+    /// With the query of the rows.
+    To(String, CopyOptions),
+    From(CopyFrom),
+}
+
+#[derive(Default)]
+struct Options {
+    plain: Vec<CopyOption>,
+    force_null: Vec<String>,
+    force_not_null: Vec<String>,
+}
+
+/// Reads what follows `COPY`.
+pub(super) fn parse(tokens: &mut Tokens<'_>) -> Result<Copying, PgError> {
+    let mut options = Options::default();
     if tokens.ahead.is("binary") {
-        options.push(old_option(tokens)?);
+        options.plain.push(old_option(tokens)?);
     }
-    let query = if tokens.eat("(") { refusal::query(enclosed(tokens)?)? } else { table(tokens)? };
-    if tokens.eat("from") {
-        return Err(refusal::write("COPY FROM"));
-    }
-    tokens.require("to")?;
-    if tokens.ahead.kind == TokenKind::Text || tokens.eat("program") {
-        return Err(unsupported(
-            "COPY to a file or a program",
-            "write TO STDOUT, or use \\copy in psql",
-        ));
-    }
-    tokens.require("stdout")?;
-    if tokens.eat_any(&["using delimiters", "delimiters"]).is_some() {
-        options.push(("delimiter".to_owned(), Some(tokens.value()?)));
-    }
-    tokens.eat("with");
-    if tokens.eat("(") {
-        options.push(option(tokens)?);
-        while options.len() < OPTIONS_MAX && tokens.eat(",") {
-            options.push(option(tokens)?);
-        }
-        tokens.require(")")?;
+    let query = if tokens.eat("(") {
+        refusal::query(enclosed(tokens)?)?
     } else {
-        while options.len() < OPTIONS_MAX && !tokens.is_at_end() {
-            options.push(old_option(tokens)?);
+        let (table, mut columns) = (names(tokens, ".")?, ("*", Vec::new()));
+        if tokens.eat("(") {
+            columns = names(tokens, ",")?;
+            tokens.require(")")?;
         }
+        if tokens.eat("from") {
+            options.read("stdin", tokens)?;
+            let Options { plain, force_null, force_not_null } = options;
+            let options = CopyOptions::for_input(&plain, force_null, force_not_null)?;
+            let (table, columns) = (in_public(table.1)?, columns.1);
+            return Ok(Copying::From(CopyFrom { table, columns, options }));
+        }
+        format!("SELECT {} FROM {}", columns.0, table.0)
+    };
+    tokens.require("to")?;
+    options.read("stdout", tokens)?;
+    if !(options.force_null.is_empty() && options.force_not_null.is_empty()) {
+        return Err(unsupported("forcing nulls in COPY TO", "leave the option out"));
     }
-    Ok((query, CopyOptions::new(&options)?))
+    Ok(Copying::To(query, CopyOptions::new(&options.plain)?))
+}
+
+fn in_public(mut path: Vec<String>) -> Result<String, PgError> {
+    let table = path.pop().unwrap_or_default();
+    match &path[..] {
+        [] => Ok(table),
+        [schema] if schema == "public" => Ok(table),
+        _ => Err(SqlState::INVALID_SCHEMA_NAME.error(format!(
+            "schema \"{:.100}\" does not exist: all tables are in public",
+            path.join(".")
+        ))),
+    }
+}
+
+impl Options {
+    /// Reads the name of the `stream`, and all that follows it.
+    fn read(&mut self, stream: &str, tokens: &mut Tokens<'_>) -> Result<(), PgError> {
+        if tokens.ahead.kind == TokenKind::Text || tokens.eat("program") {
+            let advice = format!("write {}, or use \\copy in psql", stream.to_uppercase());
+            return Err(unsupported("COPY with a file or a program", &advice));
+        }
+        tokens.require(stream)?;
+        if tokens.eat_any(&["using delimiters", "delimiters"]).is_some() {
+            self.plain.push(("delimiter".to_owned(), Some(tokens.value()?)));
+        }
+        tokens.eat("with");
+        if tokens.eat("(") {
+            self.read_one(tokens, true)?;
+            while self.plain.len() < OPTIONS_MAX && tokens.eat(",") {
+                self.read_one(tokens, true)?;
+            }
+            tokens.require(")")?;
+        } else {
+            while self.plain.len() < OPTIONS_MAX && !tokens.is_at_end() && !tokens.ahead.is("where") {
+                self.read_one(tokens, false)?;
+            }
+        }
+        if stream == "stdin" && tokens.eat("where") {
+            return Err(unsupported("COPY FROM with WHERE", "send only the rows that you want"));
+        }
+        Ok(())
+    }
+
+    fn read_one(&mut self, tokens: &mut Tokens<'_>, is_enclosed: bool) -> Result<(), PgError> {
+        let phrases = match is_enclosed {
+            true => ["force_null (", "force_not_null ("],
+            false => ["force null", "force not null"],
+        };
+        let Some(phrase) = tokens.eat_any(&phrases) else {
+            self.plain.push(if is_enclosed { option(tokens)? } else { old_option(tokens)? });
+            return Ok(());
+        };
+        let list = if phrase == phrases[0] { &mut self.force_null } else { &mut self.force_not_null };
+        list.extend(names(tokens, ",")?.1);
+        if is_enclosed { tokens.require(")") } else { Ok(()) }
+    }
 }
 
 /// The text up to the parenthesis that closes the one just taken.
@@ -57,24 +130,14 @@ fn enclosed<'a>(tokens: &mut Tokens<'a>) -> Result<&'a str, PgError> {
     Err(tokens.ahead.is_not(")"))
 }
 
-fn table(tokens: &mut Tokens<'_>) -> Result<String, PgError> {
-    let table = names(tokens, ".")?;
-    let mut columns = "*";
-    if tokens.eat("(") {
-        columns = names(tokens, ",")?;
-        tokens.require(")")?;
-    }
-    Ok(format!("SELECT {columns} FROM {table}"))
-}
-
-/// A list of names as it is written, because quotes matter to the planner.
-fn names<'a>(tokens: &mut Tokens<'a>, separator: &str) -> Result<&'a str, PgError> {
+/// A list of names: as it is written, because quotes matter to the planner, and without its quotes.
+fn names<'a>(tokens: &mut Tokens<'a>, separator: &str) -> Result<(&'a str, Vec<String>), PgError> {
     let start = tokens.ahead.start;
-    tokens.name()?;
+    let mut names = vec![tokens.name()?];
     while tokens.eat(separator) {
-        tokens.name()?;
+        names.push(tokens.name()?);
     }
-    Ok(&tokens.sql[start..tokens.taken])
+    Ok((&tokens.sql[start..tokens.taken], names))
 }
 
 fn option(tokens: &mut Tokens<'_>) -> Result<CopyOption, PgError> {
@@ -96,8 +159,8 @@ fn old_option(tokens: &mut Tokens<'_>) -> Result<CopyOption, PgError> {
             return Err(tokens.ahead.is_not("text in single quotes"));
         }
         Ok((name.to_owned(), Some(tokens.value()?)))
-    } else if tokens.eat("header") {
-        Ok(("header".to_owned(), None))
+    } else if let Some(name) = tokens.eat_any(&["header", "freeze"]) {
+        Ok((name.to_owned(), None))
     } else if tokens.eat("force quote") {
         force_quote(tokens)
     } else {

@@ -1,7 +1,7 @@
-//! Tells the commands of a connection from its queries.
+//! Tells the commands of a connection from its queries and writes.
 //!
 //! This runs on the async threads for every statement, so it reads tokens in linear time and builds
-//! no syntax tree. Queries stay text, for the planner or the catalog.
+//! no syntax tree. Queries and writes stay text, for the planner or the catalog.
 
 mod control;
 mod copy;
@@ -12,7 +12,10 @@ mod refusal;
 mod tests;
 mod tokens;
 
-pub(crate) use control::Control;
+pub(crate) use control::{Control, Modes};
+pub(crate) use copy::CopyFrom;
+use isotherm_gateway::StatementKind;
+use copy::Copying;
 use isotherm_pgtypes::{CopyOptions, PgError, SqlState};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use tokens::{TokenKind, Tokens};
@@ -23,6 +26,8 @@ pub(crate) enum Command {
     /// Nothing but comments and semicolons.
     Empty,
     Query(String),
+    /// A statement that changes rows or declarations.
+    Write(String),
     /// One setting or all.
     Show(Option<String>),
     Control(Control),
@@ -30,6 +35,7 @@ pub(crate) enum Command {
         query: String,
         options: CopyOptions,
     },
+    CopyFrom(CopyFrom),
     Declare {
         name: String,
         is_binary: bool,
@@ -67,7 +73,7 @@ pub(crate) fn split(sql: &str) -> Result<Vec<&str>, PgError> {
 }
 
 impl Command {
-    /// Reads at most one statement. A write is an error.
+    /// Reads at most one statement.
     pub(crate) fn parse(sql: &str) -> Result<Self, PgError> {
         let sql = match split(sql)?[..] {
             [] => return Ok(Self::Empty),
@@ -78,6 +84,9 @@ impl Command {
                 ));
             }
         };
+        if !matches!(StatementKind::of(sql), StatementKind::Query) {
+            return Ok(Self::Write(sql.to_owned()));
+        }
         if sql.len() > SQL_BYTES_MAX {
             let why = format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it");
             return Err(SqlState::PROGRAM_LIMIT_EXCEEDED.error(why));
@@ -87,7 +96,10 @@ impl Command {
         tokens.next();
         let command = match verb.as_str() {
             "show" if !tokens.ahead.is("tables") => Self::Show(control::setting_or_all(tokens)?),
-            "copy" => copy::parse(tokens).map(|(query, options)| Self::Copy { query, options })?,
+            "copy" => match copy::parse(tokens)? {
+ Copying::To(query, options) => Self::Copy { query, options },
+ Copying::From(copy) => Self::CopyFrom(copy),
+ },
             "declare" => return declare(tokens),
             "fetch" | "move" => {
                 let count = if tokens.is_at_last() { Some(1) } else { row_count(tokens)? };

@@ -26,23 +26,19 @@ fn fields_may_be_named_like_writes() {
 }
 
 pub(super) const REFUSED: [(&str, &[&str]); 3] = [
-    (
-        "25006",
-        &[
-            "insert into t values (1)",
-            "CREATE TEMP TABLE t ()",
-            "COPY t (a) FROM STDIN",
-            "SELECT 1 INTO t",
-            "WITH a AS (DELETE FROM t RETURNING *) SELECT 1",
-            "WITH a AS (SELECT 1) UPDATE t SET a = 1",
-            "EXPLAIN ANALYZE DELETE FROM t",
-            "COPY (DELETE FROM t RETURNING a) TO STDOUT",
-            "DECLARE c CURSOR FOR SELECT * FROM t FOR UPDATE",
-        ],
-    ),
+    ("3F000", &["COPY sales.t FROM STDIN"]),
     (
         "0A000",
         &[
+            "SELECT 1 INTO t",
+            "COPY (DELETE FROM t RETURNING a) TO STDOUT",
+            "DECLARE c CURSOR FOR SELECT * FROM t FOR UPDATE",
+            "DECLARE c CURSOR FOR WITH a AS (DELETE FROM t RETURNING *) SELECT 1",
+            "VACUUM t",
+            "COPY t FROM 'file'",
+            "COPY t FROM STDIN CSV WHERE a",
+            "COPY t FROM STDIN (FORCE_NULL (a))",
+            "COPY t TO STDOUT CSV FORCE NOT NULL a",
             "LISTEN a",
             "PREPARE a AS SELECT 1",
             "COMMIT PREPARED 'a'",
@@ -79,7 +75,6 @@ fn refusals_have_their_codes() {
         for sql in statements {
             let error = Command::parse(sql).expect_err(sql);
             assert_eq!(error.state.0, code, "{sql}: {error}");
-            assert_eq!(error.message.contains("isotherm import"), code == "25006");
         }
     }
 }
@@ -106,6 +101,21 @@ fn copy_has_two_spellings() {
         let expected =
             Command::Copy { query: query.into(), options: CopyOptions::new(&options).unwrap() };
         assert_eq!(Command::parse(&format!("COPY {sql}")), Ok(expected));
+    }
+}
+
+#[test]
+fn copy_from_has_two_spellings() {
+    let csv = [("format".to_owned(), Some("csv".to_owned()))];
+    let columns = vec!["a".to_owned(), "B".to_owned()];
+    let options = CopyOptions::for_input(&csv, columns.clone(), vec!["a".into()]).unwrap();
+    let expected = Command::CopyFrom(CopyFrom { table: "T".into(), columns, options });
+    for options in [
+        "(FORMAT csv, FORCE_NULL (a, \"B\"), FORCE_NOT_NULL (A), FREEZE)",
+        "WITH CSV FORCE NULL a, \"B\" FORCE NOT NULL a",
+    ] {
+        let sql = format!("COPY public.\"T\" (A, \"B\") FROM stdin {options}");
+        assert_eq!(Command::parse(&sql).as_ref(), Ok(&expected));
     }
 }
 

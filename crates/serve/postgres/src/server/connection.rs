@@ -27,7 +27,8 @@ pub(super) struct Shared {
     pub backends: Arc<Backends>,
 }
 
-/// Serves a client until its connection ends. Statements only read, so one can be dropped at any point.
+/// Serves a client until its connection ends. A statement can be dropped at any point: as with PostgreSQL, a client
+/// that loses its connection does not know whether its last commit has happened.
 pub(super) async fn serve(mut socket: Socket, shared: Arc<Shared>, stop: CancellationToken) {
     let end = tokio::select! {
         biased;
@@ -90,7 +91,7 @@ async fn open(socket: &mut Socket, shared: &Shared) -> Result<Login, End> {
 
 async fn converse(socket: &mut Socket, session: &mut Session) -> Result<(), End> {
     loop {
-        match socket.receive(session.is_idle()).await? {
+        match session.receive(socket).await? {
             Ok(PgWireFrontendMessage::Terminate(_)) => return Ok(()),
             // Boxed, or every idle connection would have the size of a running statement.
             message => Box::pin(session.handle(message, socket)).await?,

@@ -3,11 +3,12 @@
 //! A portal is [spent](PortalState::Spent) while it runs. So after an error or a cancel it cannot go on behind rows that were lost.
 
 use super::halt::{Halt, while_connected};
-use super::portals::{Portal, PortalLifetime, PortalState, Prepared};
+use super::portals::{Portal, PortalLifetime, PortalState, Prepared, spent};
 use super::rows::{ResultRows, Suspended};
 use super::state::Session;
-use crate::command::{Command, Control};
+use crate::command::Command;
 use crate::socket::Socket;
+use isotherm_gateway::Block;
 use isotherm_pgtypes::{Column, CopyOptions, PgError, RowEncoder, SqlState, WireFormat};
 use isotherm_types::metrics as names;
 use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
@@ -36,28 +37,107 @@ pub(super) fn describe_rows(
     ));
 }
 
-fn spent(name: &str) -> PgError {
-    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
-        .error(format!("portal \"{name:.100}\" has ended or failed: run its statement again"))
+/// An error in the rows of `RETURNING`. Its own code would tell the client that the statement has had no effect.
+fn after_write(halt: Halt, is_committed: bool) -> Halt {
+    match halt {
+        Halt::Failed(error) if is_committed => SqlState::STATEMENT_COMPLETION_UNKNOWN
+            .error(format!("the statement is committed, but its rows cannot be returned: {error}"))
+            .into(),
+        other => other,
+    }
 }
 
 impl Session {
-    /// Runs a portal until it has ended or has returned `limit` rows.
+    /// Runs a portal until it has ended or has returned `limit` rows. `ends_query` marks the last statement of a simple query.
     pub(super) async fn execute(
         &mut self,
         name: &str,
         limit: u64,
+        ends_query: bool,
         socket: &mut Socket,
     ) -> Result<(), Halt> {
-        let portal = self.portals.portal(name)?;
-        let (statement, formats) = (portal.statement.clone(), portal.formats.clone());
-        let is_cursor = matches!(portal.progress, PortalState::Running(_));
+        let statement = self.portals.portal(name)?.statement.clone();
         self.state.admit(&statement.command)?;
         let tag = match &statement.command {
             Command::Empty => {
                 socket.send(&EmptyQueryResponse::new());
                 return Ok(());
             }
+            // As in PostgreSQL, nothing interrupts a commit.
+            Command::Control(control) => {
+                self.portals.portal_mut(name)?.begin(name)?;
+                Some(self.control(control, socket).await?.to_owned())
+            }
+            Command::Write(_) | Command::CopyFrom(_) => {
+                self.write(name, &statement, limit, ends_query, socket).await?
+            }
+            _ => {
+                let interrupts = self.interrupts();
+                interrupts.around(Box::pin(self.read(name, &statement, limit, socket))).await?
+            }
+        };
+        // A client that has the last tag of its query takes the query for done.
+        if ends_query {
+            self.commit_implicit(socket).await?;
+        }
+        match tag {
+            Some(tag) => {
+                metrics::counter!(names::POSTGRES_STATEMENTS, "outcome" => "ok").increment(1);
+                socket.send(&CommandComplete::new(tag));
+            }
+            None => socket.send(&PortalSuspended::new()),
+        }
+        Ok(())
+    }
+
+    /// Runs a portal that writes. Returns its tag, unless `limit` has suspended it.
+    async fn write(
+        &mut self,
+        name: &str,
+        statement: &Prepared,
+        limit: u64,
+        ends_query: bool,
+        socket: &mut Socket,
+    ) -> Result<Option<String>, Halt> {
+        let mut is_committed = false;
+        let portal = self.portals.portal_mut(name)?;
+        if !matches!(portal.progress, PortalState::Running(_)) {
+            let values = portal.begin(name)?;
+            let is_alone = !self.is_in_block()
+                && self.block.is_none()
+                && if statement.is_simple { ends_query } else { socket.is_sync_next().await? };
+            let written = self.run_write(statement, values, is_alone, socket).await?;
+            if written.columns.is_empty() {
+                return Ok(Some(written.tag));
+            }
+            is_committed = is_alone;
+            if statement.is_simple {
+                describe_rows(socket, Some(&written.columns), &[WireFormat::Text]);
+            }
+            let rows = ResultRows::of_write(&self.gateway, written.columns, written.rows);
+            let rows = rows.map_err(|error| after_write(error.into(), is_committed))?;
+            let portal = self.portals.portal_mut(name)?;
+            (portal.progress, portal.tag) = (PortalState::Running(rows.suspend()), written.tag);
+        }
+        let formats = self.portals.portal(name)?.formats.clone();
+        let sent = self.pass_rows(name, Some(&formats), limit, socket).await;
+        let has_ended = sent.map_err(|halt| after_write(halt, is_committed))? < limit;
+        let tag = &self.portals.portal(name)?.tag;
+        Ok(has_ended.then(|| tag.clone()))
+    }
+
+    /// Runs any other portal.
+    async fn read(
+        &mut self,
+        name: &str,
+        statement: &Arc<Prepared>,
+        limit: u64,
+        socket: &mut Socket,
+    ) -> Result<Option<String>, Halt> {
+        let portal = self.portals.portal(name)?;
+        let formats = portal.formats.clone();
+        let is_cursor = matches!(portal.progress, PortalState::Running(_));
+        Ok(match &statement.command {
             Command::Show(_) => (self.pass_rows(name, Some(&formats), limit, socket).await?
                 < limit)
                 .then(|| "SHOW".to_owned()),
@@ -68,16 +148,8 @@ impl Session {
             Command::Fetch { name: cursor, count, is_move: false } => {
                 self.fetch(name, cursor, *count, limit, socket).await?
             }
-            _ => Some(self.run_once(name, &statement, socket).await?),
-        };
-        match tag {
-            Some(tag) => {
-                metrics::counter!(names::POSTGRES_STATEMENTS, "outcome" => "ok").increment(1);
-                socket.send(&CommandComplete::new(tag));
-            }
-            None => socket.send(&PortalSuspended::new()),
-        }
-        Ok(())
+            _ => Some(self.run_once(name, statement, socket).await?),
+        })
     }
 
     /// Sends up to `limit` rows of a portal, or skips them without `formats`.
@@ -155,11 +227,7 @@ impl Session {
         statement: &Arc<Prepared>,
         socket: &mut Socket,
     ) -> Result<String, Halt> {
-        let portal = self.portals.portal_mut(name)?;
-        let PortalState::New = mem::replace(&mut portal.progress, PortalState::Spent) else {
-            return Err(spent(name).into());
-        };
-        let values = mem::take(&mut portal.values);
+        let values = self.portals.portal_mut(name)?.begin(name)?;
         Ok(match &statement.command {
             Command::Copy { options, .. } => {
                 let rows = while_connected(socket, self.start(statement, values)).await?;
@@ -193,26 +261,8 @@ impl Session {
         })
     }
 
-    fn change_state(
-        &mut self,
-        command: &Command,
-        socket: &mut Socket,
-    ) -> Result<&'static str, PgError> {
+    fn change_state(&mut self, command: &Command, socket: &mut Socket) -> Result<&'static str, PgError> {
         Ok(match command {
-            Command::Control(control) => {
-                let applied = self.state.apply(control)?;
-                if let Some(warning) = &applied.warning {
-                    socket.send_notice(warning);
-                }
-                self.portals.keep_savepoints(
-                    self.state.savepoints(),
-                    matches!(control, Control::RollbackTo(_)),
-                );
-                if applied.has_ended {
-                    self.portals.end_transaction(applied.tag == "COMMIT");
-                }
-                applied.tag
-            }
             Command::Close(Some(name)) => {
                 self.portals.portal(name)?;
                 self.portals.open.remove(name);
@@ -232,7 +282,12 @@ impl Session {
                 "DEALLOCATE ALL"
             }
             Command::DiscardAll => {
+                if self.block.as_ref().is_some_and(Block::has_writes) {
+                    return Err(SqlState::ACTIVE_SQL_TRANSACTION
+                        .error("DISCARD ALL cannot run after a write of its transaction"));
+                }
                 self.state.discard_all()?;
+                self.roll_back_with_warning(socket);
                 self.portals.open.clear();
                 self.portals.deallocate_all();
                 "DISCARD ALL"

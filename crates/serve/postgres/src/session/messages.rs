@@ -6,7 +6,7 @@ use super::portals::{Portal, Prepared};
 use super::state::Session;
 use crate::command::{Command, split};
 use crate::socket::{End, Socket};
-use isotherm_pgtypes::{Datum, Description, PgError, SqlState, Type, WireFormat, decode};
+use isotherm_pgtypes::{Datum, PgError, SqlState, Type, WireFormat, decode};
 use isotherm_types::metrics as names;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::ParameterDescription;
@@ -66,12 +66,22 @@ impl Session {
         }
         let is_last = is_sync || matches!(message, Ok(Message::Query(_)) | Err((QUERY, _)));
         let is_awaited = is_last || matches!(message, Ok(Message::Flush(_)));
-        let handled = match message {
+        let mut handled = match message {
             Ok(Message::Sync(_) | Message::Flush(_)) => Ok(()),
+            // A client may have sent these before it learned that its COPY FROM has failed.
+            Ok(Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_)) => Ok(()),
+            Ok(Message::Execute(execute)) => {
+                let limit = u64::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);
+                let name = execute.name.unwrap_or_default();
+                Box::pin(self.execute(&name, limit.unwrap_or(ALL_ROWS), false, socket)).await
+            }
             Ok(Message::Query(query)) => Box::pin(self.simple_query(&query.query, socket)).await,
             Ok(other) => self.interrupts().around(Box::pin(self.extended(other, socket))).await,
             Err((_, error)) => Err(error.into()),
         };
+        if is_last && handled.is_ok() {
+            handled = self.commit_implicit(socket).await;
+        }
         match handled {
             Ok(()) => {}
             Err(Halt::Ended(end)) => return Err(end),
@@ -94,6 +104,9 @@ impl Session {
         tracing::debug!(code = error.state.0, why = ?error.message, "PostgreSQL statement failed");
         self.state.fail();
         (self.has_failed, self.started) = (true, None);
+        if !self.is_in_block() {
+            self.roll_back_with_warning(socket);
+        }
         socket.send_error(error);
     }
 
@@ -104,13 +117,11 @@ impl Session {
         if statements.is_empty() {
             socket.send(&EmptyQueryResponse::new());
         }
-        for text in statements {
-            let (command, description) = (Command::parse(text)?, Description::default());
-            let statement =
-                Prepared { command, text_bytes: text.len(), description, is_simple: true };
+        for (at, text) in statements.iter().enumerate() {
+            let statement = Prepared::simple(Command::parse(text)?, text);
             // This takes no reservation, or a client that has reached its limit could not send DEALLOCATE.
             self.portals.open.insert(String::new(), Portal::new(statement.into()));
-            let done = self.interrupts().around(self.execute("", ALL_ROWS, socket)).await;
+            let done = self.execute("", ALL_ROWS, at + 1 == statements.len(), socket).await;
             self.portals.open.remove("");
             done?;
             socket.flush_if_full().await?;
@@ -140,11 +151,6 @@ impl Session {
                 let portal = self.portals.portal(&target.name.unwrap_or_default())?;
                 describe_rows(socket, portal.columns.as_deref(), &portal.formats);
             }
-            Message::Execute(execute) => {
-                let limit = u64::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);
-                self.execute(&execute.name.unwrap_or_default(), limit.unwrap_or(ALL_ROWS), socket)
-                    .await?;
-            }
             Message::Close(target) if target.target_type == STATEMENT => {
                 self.portals.deallocate(&target.name.unwrap_or_default());
                 socket.send(&CloseComplete::new());
@@ -153,8 +159,6 @@ impl Session {
                 self.portals.open.remove(&target.name.unwrap_or_default());
                 socket.send(&CloseComplete::new());
             }
-            // A client may have sent these before it learned that its COPY FROM is refused.
-            Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
             _ => {
                 return Err(SqlState::PROTOCOL_VIOLATION
                     .error("this message is not expected here")

@@ -6,12 +6,17 @@
 //! | `rows` | a result that is being sent, or waits for its client |
 //! | `portals` | prepared statements and portals, within their limits |
 //! | `state` | all that a session has |
+//! | `block` | keeps the writes of a transaction, and ends it |
 //! | `catalog` | runs statements about the catalog |
 //! | `queries` | describes and starts statements that have rows |
+//! | `copy_from` | receives the rows of `COPY FROM` |
+//! | `writes` | runs statements that write |
 //! | `execute` | executes a portal |
 //! | `messages` | the simple and the extended protocol |
 
+mod block;
 mod catalog;
+mod copy_from;
 mod execute;
 mod halt;
 mod messages;
@@ -19,5 +24,6 @@ mod portals;
 mod queries;
 mod rows;
 mod state;
+mod writes;
 
 pub(crate) use state::Session;

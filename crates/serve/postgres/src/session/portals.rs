@@ -2,9 +2,11 @@
 
 use super::rows::Suspended;
 use crate::command::Command;
+use isotherm_gateway::PreparedWrite;
 use isotherm_memory::BytesHeld;
 use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type, WireFormat};
 use std::collections::HashMap;
+use std::mem;
 use std::sync::Arc;
 
 /// Most named statements of a connection, and most named portals.
@@ -25,6 +27,8 @@ pub(super) struct Prepared {
     pub description: Description,
     /// Whether it is a simple query, which is not described in advance.
     pub is_simple: bool,
+    /// The plan of a write that is not simple.
+    pub write: Option<PreparedWrite>,
 }
 
 fn column_bytes(columns: &[Column]) -> usize {
@@ -32,6 +36,11 @@ fn column_bytes(columns: &[Column]) -> usize {
 }
 
 impl Prepared {
+    pub fn simple(command: Command, text: &str) -> Self {
+        let description = Description::default();
+        Self { command, text_bytes: text.len(), description, is_simple: true, write: None }
+    }
+
     fn size_bytes(&self, name: &str) -> usize {
         let Description { parameters, columns } = &self.description;
         ENTRY_BYTES
@@ -39,6 +48,7 @@ impl Prepared {
             + self.text_bytes
             + parameters.len() * size_of::<Type>()
             + column_bytes(columns)
+            + self.write.as_ref().map_or(0, PreparedWrite::size_bytes)
     }
 }
 
@@ -50,6 +60,8 @@ pub(super) struct Portal {
     /// One format for all columns, or one for each.
     pub formats: Vec<WireFormat>,
     pub progress: PortalState,
+    /// The tag of a write that has run, which follows its last row.
+    pub tag: String,
     pub lifetime: PortalLifetime,
     /// The number of savepoints that are older than the portal.
     pub savepoints: usize,
@@ -82,8 +94,17 @@ impl Portal {
             columns: None,
             formats,
             progress: PortalState::New,
+            tag: String::new(),
             lifetime: PortalLifetime::Transaction,
             savepoints: 0,
+        }
+    }
+
+    /// Spends a portal that runs only once, and returns its parameters.
+    pub fn begin(&mut self, name: &str) -> Result<Vec<Datum>, PgError> {
+        match mem::replace(&mut self.progress, PortalState::Spent) {
+            PortalState::New => Ok(mem::take(&mut self.values)),
+            _ => Err(spent(name)),
         }
     }
 
@@ -114,6 +135,11 @@ fn check_count<'a>(
     }
     Err(SqlState::PROGRAM_LIMIT_EXCEEDED
         .error(format!("a connection can have {max} {what}: close some")))
+}
+
+pub(super) fn spent(name: &str) -> PgError {
+    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
+        .error(format!("portal \"{name:.100}\" has ended or failed: run its statement again"))
 }
 
 fn no_portal(name: &str) -> PgError {

@@ -42,7 +42,7 @@ impl Session {
     }
 
     /// As in PostgreSQL, the first query of a transaction fixes its snapshot, even if it is only prepared or reads the catalog.
-    async fn take_snapshot(&mut self) -> Result<(), PgError> {
+    pub(super) async fn take_snapshot(&mut self) -> Result<(), PgError> {
         if self.state.keeps_snapshot() && self.state.snapshot().is_none() {
             self.state.note_query(
                 self.gateway.timestamp(Authorized::new(Now, &self.login.sender)?).await?,
@@ -59,7 +59,12 @@ impl Session {
     ) -> Result<Prepared, PgError> {
         let command = Command::parse(text)?;
         self.state.admit(&command)?;
-        let description = if let Some(sql) = query_of(&command) {
+        let mut write = None;
+        let description = if let Command::Write(sql) = &command {
+            let options = self.write_options(true);
+            let preparing = self.gateway.prepare_write(sql, types, &options, &self.login.sender);
+            write.insert(Box::pin(preparing).await?).description().clone()
+        } else if let Some(sql) = query_of(&command) {
             self.take_snapshot().await?;
             match isotherm_pgcatalog::concerns(sql) {
                 true => catalog::describe(&self.gateway, &self.login.sender, sql, types).await?,
@@ -74,7 +79,7 @@ impl Session {
             let parameters = types.iter().map(|own| own.unwrap_or(Scalar::Text.into())).collect();
             Description { parameters, columns: Vec::new() }
         };
-        Ok(Prepared { command, text_bytes: text.len(), description, is_simple: false })
+        Ok(Prepared { command, text_bytes: text.len(), description, is_simple: false, write })
     }
 
     /// Prepares a statement without parameters whose Execute has arrived. A query starts now, as a simple one would, so that it
@@ -88,9 +93,7 @@ impl Session {
         self.state.admit(&command)?;
         // The Bind replaces that portal, and this statement may need its memory.
         self.portals.open.remove("");
-        let description = Description::default();
-        let mut statement =
-            Prepared { command, text_bytes: text.len(), description, is_simple: true };
+        let mut statement = Prepared::simple(command, text);
         let rows = self.start(&statement, Vec::new()).await?;
         (statement.description.columns, statement.is_simple) = (rows.columns.clone(), false);
         self.started = Some(rows.into());
@@ -101,6 +104,9 @@ impl Session {
     pub(super) fn columns(&self, statement: &Prepared) -> Result<Option<Vec<Column>>, PgError> {
         Ok(match &statement.command {
             Command::Query(_) => Some(statement.description.columns.clone()),
+            Command::Write(_) => {
+ Some(statement.description.columns.clone()).filter(|columns| !columns.is_empty())
+ }
             Command::Show(name) => Some(self.show(name.as_deref())?.columns),
             Command::Fetch { name, is_move: false, .. } => {
                 self.portals.open.get(name).and_then(|cursor| cursor.columns.clone())
@@ -142,7 +148,15 @@ impl Session {
         }
         let types = description.parameters.iter().copied().map(Some).collect();
         let request = self.request(sql, types, Some(values));
-        let result = Box::pin(self.gateway.typed_query(request, &self.login.sender)).await?;
+        // What a transaction reads matters at its commit, if it may write later.
+        if !self.state.is_read_only() && (self.is_in_block() || self.state.keeps_snapshot()) {
+            self.open_block();
+        }
+        let (gateway, sender) = (&self.gateway, &self.login.sender);
+        let result = match &mut self.block {
+            Some(block) => Box::pin(gateway.query_in_block(request, block, sender)).await?,
+            None => Box::pin(gateway.typed_query(request, sender)).await?,
+        };
         self.state.note_query(result.at);
         // The client would decode the rows by the types that it was told.
         let [told, found] = [&description.columns, &result.columns]

@@ -59,6 +59,26 @@ impl ResultRows {
         })
     }
 
+    /// The rows that a write returns.
+    pub fn of_write(
+        gateway: &Gateway,
+        columns: Vec<Column>,
+        rows: Vec<Vec<SqlValue>>,
+    ) -> Result<Self, PgError> {
+        let mut this = Self::of_list(gateway, columns, Vec::new())?;
+        this.take_page(TypedPage::of(rows));
+        Ok(this)
+    }
+
+    /// Called when the same amount of memory has just been released.
+    fn take_page(&mut self, page: TypedPage) {
+        if let Some(pool) = &self.limits.memory {
+            (self.memory, self.taken) = (pool.take(page.bytes), Instant::now());
+        }
+        (self.page, self.notices) = (page.rows.into_iter(), page.notices);
+        self.pages.take_if(|_| page.is_last);
+    }
+
     fn has_row(&self) -> bool {
         self.listed.len() + self.page.len() > 0
     }
@@ -73,12 +93,7 @@ impl ResultRows {
                 || Err(SqlState::INTERNAL_ERROR.error("the statement ended before its last row"));
             let page =
                 while_connected(socket, async { pages.next().await.unwrap_or_else(cut) }).await?;
-            if let Some(pool) = &self.limits.memory {
-                // The stream has just released the same amount.
-                (self.memory, self.taken) = (pool.take(page.bytes), Instant::now());
-            }
-            (self.page, self.notices) = (page.rows.into_iter(), page.notices);
-            self.pages.take_if(|_| page.is_last);
+            self.take_page(page);
         }
         for notice in self.notices.drain(..) {
             socket.send_notice(&SqlState::WARNING.error(notice));

@@ -6,9 +6,10 @@ use super::rows::ResultRows;
 use crate::backends::BackendGuard;
 use crate::login::Login;
 use crate::transaction::State;
-use isotherm_gateway::Gateway;
+use isotherm_gateway::{Block, Gateway, IN_PARTS_SETTING, Progress, Savepoint, WriteOptions};
 use isotherm_pgtypes::PgError;
 use pgwire::messages::response::TransactionStatus;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// A client that has logged in.
@@ -18,6 +19,12 @@ pub(crate) struct Session {
     pub(super) backend: BackendGuard,
     pub(super) state: State,
     pub(super) portals: Portals,
+    /// What the transaction has read and written, from its first statement that needs this.
+    pub(super) block: Option<Block>,
+    /// One for each savepoint of `state`.
+    pub(super) savepoints: Vec<Savepoint>,
+    /// How far the running write has come.
+    pub(super) progress: Progress,
     /// The result of [`Self::prepare_and_start`], until its Execute or an error.
     pub(super) started: Option<Box<ResultRows>>,
     /// Cancels the messages that have arrived since the client last waited for responses.
@@ -38,6 +45,9 @@ impl Session {
             backend,
             state,
             portals,
+            block: None,
+            savepoints: Vec::new(),
+            progress: Progress::new(),
             started: None,
             cancel: None,
             has_failed: false,
@@ -47,7 +57,7 @@ impl Session {
 
     /// Whether closing the connection would fail no transaction and no cursor.
     pub fn is_idle(&self) -> bool {
-        !self.is_in_block() && self.portals.open.is_empty() && self.cancel.is_none()
+        !self.is_in_block() && self.block.is_none() && self.portals.open.is_empty() && self.cancel.is_none()
     }
 
     pub(super) fn is_in_block(&self) -> bool {
@@ -56,6 +66,19 @@ impl Session {
 
     pub(super) fn interrupts(&mut self) -> Interrupts {
         let cancel = self.cancel.get_or_insert_with(|| self.backend.begin()).clone();
-        Interrupts { cancel, timeout: self.state.statement_timeout() }
+        let deadline = self.state.statement_timeout().map(|timeout| Instant::now() + timeout);
+        Interrupts { cancel, deadline }
+    }
+
+    /// `is_alone` says that the statement is a whole transaction.
+    pub(super) fn write_options(&self, is_alone: bool) -> WriteOptions {
+        WriteOptions {
+            namespace: self.login.namespace.clone(),
+            zone: self.state.zone().planned(),
+            began: self.state.began(),
+            at: self.state.snapshot().filter(|_| !is_alone),
+            in_parts: is_alone && self.state.settings().is_on(IN_PARTS_SETTING),
+            progress: self.progress.clone(),
+        }
     }
 }

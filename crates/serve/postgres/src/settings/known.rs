@@ -1,5 +1,6 @@
 //! The settings of PostgreSQL that clients set or show, and the values that the port can honour.
 
+use isotherm_gateway::IN_PARTS_SETTING;
 use isotherm_pgtypes::{PgError, SqlState};
 
 /// The levels of isolation, as `SHOW` spells them.
@@ -73,7 +74,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     quiet("default_tablespace", "", Rule::Any),
     quiet("default_transaction_deferrable", "off", Rule::IgnoredFlag),
     quiet("default_transaction_isolation", "read committed", Rule::OneOf(ISOLATION_LEVELS)),
-    reported("default_transaction_read_only", "on", Rule::IgnoredFlag),
+    reported("default_transaction_read_only", "off", Rule::Flag),
     quiet("enable_seqscan", "on", Rule::Flag),
     quiet("escape_string_warning", "on", Rule::Flag),
     // Each of these values means the shortest exact spelling.
@@ -86,6 +87,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     // Rails sets `iso_8601`, and no column of a table is an interval.
     reported("IntervalStyle", "postgres", Rule::Ignored(&["postgres", "iso_8601"])),
     reported("is_superuser", "off", Rule::Fixed),
+    quiet(IN_PARTS_SETTING, "off", Rule::Flag),
     quiet("jit", "off", Rule::Flag),
     quiet("lc_collate", "C", Rule::Fixed),
     quiet("lc_ctype", "C.UTF-8", Rule::Fixed),
@@ -118,7 +120,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     reported("TimeZone", "UTC", Rule::Any),
     quiet("transaction_deferrable", "off", Rule::IgnoredFlag),
     quiet("transaction_isolation", "read committed", Rule::OneOf(ISOLATION_LEVELS)),
-    quiet("transaction_read_only", "on", Rule::IgnoredFlag),
+    quiet("transaction_read_only", "off", Rule::Flag),
     quiet("transform_null_equals", "off", Rule::FixedFlag),
     quiet("work_mem", "4MB", Rule::Any),
 ];

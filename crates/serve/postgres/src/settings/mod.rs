@@ -103,8 +103,14 @@ impl Settings {
         &self.zone
     }
 
-    pub(crate) fn statement_timeout(&self) -> Option<Duration> {
-        let count = known::milliseconds(self.changed.get("statement_timeout")?)?;
+    /// Whether a flag that is off by default is on.
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        self.changed.get(name).is_some_and(|value| value == "on")
+    }
+
+    /// A time limit; `None` for 0, which is the default of all.
+    pub(crate) fn timeout(&self, name: &str) -> Option<Duration> {
+        let count = known::milliseconds(self.changed.get(name)?)?;
         (count > 0).then(|| Duration::from_millis(count))
     }
 

@@ -1,13 +1,14 @@
 //! The transaction of a connection, and the settings that it can undo.
 //!
 //! Outside a block there is always an implicit transaction, which lasts until [`State::sync`].
-//! A snapshot is only a timestamp, so an idle transaction holds nothing in the cluster.
+//! A snapshot is only a timestamp, so an idle transaction holds nothing in the cluster. Its writes are kept by the session.
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-use crate::command::{Command, Control};
+use crate::command::{Command, Control, Modes};
 use crate::settings::{NAME_BYTES_MAX, Settings};
+use isotherm_gateway::Isolation;
 use isotherm_pgtypes::{PgError, SqlState, Zone};
 use isotherm_types::Timestamp;
 use pgwire::messages::response::TransactionStatus;
@@ -18,6 +19,9 @@ use std::time::Duration;
 const SAVEPOINTS_MAX: usize = 256;
 
 const ISOLATION: &str = "transaction_isolation";
+const READ_ONLY: &str = "transaction_read_only";
+const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
+const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
 
 /// What a [`Control`] has done.
 #[derive(Debug)]
@@ -46,14 +50,24 @@ impl Values {
     }
 }
 
-/// All that a connection remembers, apart from statements and portals.
+#[derive(Debug)]
+struct Savepoint {
+    name: String,
+    values: Values,
+    /// As in PostgreSQL, this mode returns also when the savepoint is released.
+    is_read_only: bool,
+}
+
+/// All that a connection remembers, apart from statements, portals and writes.
 #[derive(Debug)]
 pub(crate) struct State {
     status: TransactionStatus,
-    /// Kept apart from `values`, because `RESET ALL` and errors leave it alone.
+    /// The modes are kept apart from `values`, because `RESET ALL` and errors leave them alone.
     isolation: String,
+    is_read_only: bool,
     first_query: Option<Timestamp>,
-    savepoints: Vec<(String, Values)>,
+    has_written: bool,
+    savepoints: Vec<Savepoint>,
     values: Values,
     committed: Arc<Settings>,
     startup: Arc<Settings>,
@@ -66,8 +80,10 @@ impl State {
         let startup = Arc::new(Settings::new(user, startup)?);
         Ok(Self {
             status: TransactionStatus::Idle,
-            isolation: startup.get("default_transaction_isolation").to_owned(),
+            isolation: startup.get(DEFAULT_ISOLATION).to_owned(),
+            is_read_only: startup.is_on(DEFAULT_READ_ONLY),
             first_query: None,
+            has_written: false,
             savepoints: Vec::new(),
             values: Values::of(&startup),
             committed: startup.clone(),
@@ -93,8 +109,8 @@ impl State {
     pub(crate) fn apply(&mut self, control: &Control) -> Result<Applied, PgError> {
         let mut warning = None;
         let tag = match control {
-            Control::Begin { tag, isolation } => {
-                isolation.map_or(Ok(()), |level| self.isolate(level))?;
+            Control::Begin { tag, modes } => {
+                self.set_modes(*modes)?;
                 if self.is_in_block() {
                     warning = Some(
                         SqlState::ACTIVE_SQL_TRANSACTION
@@ -108,9 +124,11 @@ impl State {
                 let commits = *commits && self.status != TransactionStatus::Error;
                 if *chains {
                     self.require_block("AND CHAIN")?;
-                    let isolation = self.isolation.clone();
+                    self.release(0);
+                    let modes = (self.isolation.clone(), self.is_read_only);
                     self.end(commits);
-                    (self.status, self.isolation) = (TransactionStatus::Transaction, isolation);
+                    (self.isolation, self.is_read_only) = modes;
+                    self.status = TransactionStatus::Transaction;
                 } else {
                     if !self.is_in_block() {
                         warning = Some(
@@ -129,11 +147,12 @@ impl State {
                         "a transaction has at most {SAVEPOINTS_MAX} savepoints: RELEASE some"
                     )));
                 }
-                self.savepoints.push((name.clone(), self.values.clone()));
+                let (values, is_read_only) = (self.values.clone(), self.is_read_only);
+self.savepoints.push(Savepoint { name: name.clone(), values, is_read_only });
                 "SAVEPOINT"
             }
             Control::Release(name) => {
-                self.savepoints.truncate(self.savepoint("RELEASE SAVEPOINT", name)?);
+                self.release(self.savepoint("RELEASE SAVEPOINT", name)?);
                 "RELEASE"
             }
             Control::RollbackTo(name) => {
@@ -149,9 +168,18 @@ impl State {
                 self.set(name, value.as_deref(), *is_local)?;
                 "SET"
             }
-            Control::SetTransaction(isolation) => {
+            Control::SetTransaction(modes) => {
                 warning = self.require_block("SET TRANSACTION").err();
-                isolation.map_or(Ok(()), |level| self.isolate(level))?;
+                self.set_modes(*modes)?;
+                "SET"
+            }
+            Control::SetDefaults { modes, is_local } => {
+                if modes.isolation.is_some() {
+                    self.set(DEFAULT_ISOLATION, modes.isolation, *is_local)?;
+                }
+                if let Some(is_read_only) = modes.is_read_only {
+                    self.set(DEFAULT_READ_ONLY, Some(on_or_off(is_read_only)), *is_local)?;
+                }
                 "SET"
             }
             Control::Reset(name) => {
@@ -175,6 +203,11 @@ impl State {
         } else {
             self.end(false);
         }
+    }
+
+    /// Ends the transaction after its commit has failed.
+    pub(crate) fn abort(&mut self) {
+        self.end(false);
     }
 
     /// Commits the implicit transaction, at the end of a simple query and at Sync.
@@ -205,7 +238,30 @@ impl State {
     }
 
     pub(crate) fn keeps_snapshot(&self) -> bool {
-        matches!(&*self.isolation, "repeatable read" | "serializable")
+        !matches!(self.isolation(), Isolation::ReadCommitted)
+    }
+
+    pub(crate) fn isolation(&self) -> Isolation {
+        match &*self.isolation {
+            "repeatable read" => Isolation::RepeatableRead,
+            "serializable" => Isolation::Serializable,
+            _ => Isolation::ReadCommitted,
+        }
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
+    /// To be called before each statement that writes.
+    pub(crate) fn admit_write(&mut self) -> Result<(), PgError> {
+        if self.is_read_only {
+            return Err(SqlState::READ_ONLY_SQL_TRANSACTION.error(format!(
+                "cannot write in a read-only transaction: leave out READ ONLY, or set {DEFAULT_READ_ONLY} to off"
+            )));
+        }
+        self.has_written = true;
+        Ok(())
     }
 
     pub(crate) fn savepoints(&self) -> usize {
@@ -231,8 +287,10 @@ impl State {
         let (name, first) = self.startup.show(name)?;
         let mut visible = Settings::clone(&self.values.visible);
         visible.set(name, value.unwrap_or(first))?;
-        if name == ISOLATION {
-            return self.isolate(visible.get(name));
+        match name {
+            ISOLATION => return self.isolate(visible.get(name)),
+            READ_ONLY => return self.set_read_only(visible.is_on(name)),
+            _ => {}
         }
         if !is_local {
             Arc::make_mut(&mut self.values.lasting).set(name, visible.get(name))?;
@@ -244,7 +302,12 @@ impl State {
     /// The name of the column of `SHOW`, and the value.
     pub(crate) fn show(&self, name: &str) -> Result<(String, String), PgError> {
         let (name, value) = self.values.visible.show(name)?;
-        Ok((name.to_owned(), if name == ISOLATION { &self.isolation } else { value }.to_owned()))
+        let value = match name {
+            ISOLATION => self.isolation.as_str(),
+            READ_ONLY => on_or_off(self.is_read_only),
+            _ => value,
+        };
+        Ok((name.to_owned(), value.to_owned()))
     }
 
     pub(crate) fn all(&self) -> Vec<(String, String)> {
@@ -256,7 +319,11 @@ impl State {
     }
 
     pub(crate) fn statement_timeout(&self) -> Option<Duration> {
-        self.values.visible.statement_timeout()
+        self.settings().timeout("statement_timeout")
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.values.visible
     }
 
     /// The messages ParameterStatus that are due: all at first, and then those of changed values.
@@ -269,7 +336,7 @@ impl State {
 
     /// The memory that it would take if no settings were shared.
     pub(crate) fn size_bytes(&self) -> usize {
-        let saved = self.savepoints.iter().map(|(_, values)| NAME_BYTES_MAX + values.size_bytes());
+        let saved = self.savepoints.iter().map(|own| NAME_BYTES_MAX + own.values.size_bytes());
         saved.sum::<usize>()
             + self.values.size_bytes()
             + self.committed.size_bytes()
@@ -290,14 +357,38 @@ impl State {
 
     fn savepoint(&self, command: &str, name: &str) -> Result<usize, PgError> {
         self.require_block(command)?;
-        self.savepoints.iter().rposition(|(saved, _)| saved == name).ok_or_else(|| {
+        self.savepoints.iter().rposition(|own| own.name == name).ok_or_else(|| {
             SqlState::INVALID_SAVEPOINT_SPECIFICATION
                 .error(format!("savepoint \"{name}\" does not exist"))
         })
     }
 
+    /// Keeps only the first `count` savepoints.
+    fn release(&mut self, count: usize) {
+        self.is_read_only = self.savepoints.get(count).map_or(self.is_read_only, |own| own.is_read_only);
+        self.savepoints.truncate(count);
+    }
+
+    fn has_begun(&self) -> bool {
+        self.first_query.is_some() || self.has_written || !self.savepoints.is_empty()
+    }
+
+    fn set_modes(&mut self, modes: Modes) -> Result<(), PgError> {
+        modes.isolation.map_or(Ok(()), |level| self.isolate(level))?;
+        modes.is_read_only.map_or(Ok(()), |is_read_only| self.set_read_only(is_read_only))
+    }
+
+    fn set_read_only(&mut self, is_read_only: bool) -> Result<(), PgError> {
+        if self.is_read_only && !is_read_only && self.has_begun() {
+            return Err(SqlState::ACTIVE_SQL_TRANSACTION
+                .error("transaction read-write mode must be set before any query or savepoint"));
+        }
+        self.is_read_only = is_read_only;
+        Ok(())
+    }
+
     fn isolate(&mut self, level: &str) -> Result<(), PgError> {
-        if level != self.isolation && (self.first_query.is_some() || !self.savepoints.is_empty()) {
+        if level != self.isolation && self.has_begun() {
             return Err(SqlState::ACTIVE_SQL_TRANSACTION.error(
                 "SET TRANSACTION ISOLATION LEVEL must be called before any query or savepoint",
             ));
@@ -308,8 +399,10 @@ impl State {
 
     /// Returns to the settings of the last savepoint, or of the start of the transaction.
     fn undo(&mut self) {
-        let saved = self.savepoints.last().map(|(_, values)| values.clone());
-        self.values = saved.unwrap_or_else(|| Values::of(&self.committed));
+        match self.savepoints.last() {
+            Some(saved) => (self.values, self.is_read_only) = (saved.values.clone(), saved.is_read_only),
+            None => self.values = Values::of(&self.committed),
+        }
     }
 
     fn end(&mut self, commits: bool) {
@@ -319,7 +412,12 @@ impl State {
         self.savepoints = Vec::new();
         self.undo();
         self.status = TransactionStatus::Idle;
-        self.first_query = None;
-        self.committed.get("default_transaction_isolation").clone_into(&mut self.isolation);
+        (self.first_query, self.has_written) = (None, false);
+        self.committed.get(DEFAULT_ISOLATION).clone_into(&mut self.isolation);
+        self.is_read_only = self.committed.is_on(DEFAULT_READ_ONLY);
     }
+}
+
+fn on_or_off(is_on: bool) -> &'static str {
+    if is_on { "on" } else { "off" }
 }

@@ -27,6 +27,7 @@ pub(crate) fn run(state: &mut State, sql: &str) -> String {
                 state.show(&name).map(|(name, value)| name + "=" + &value)?
             }
             Command::DiscardAll => state.discard_all().map(|()| "DISCARD ALL".to_owned())?,
+            Command::Write(_) => state.admit_write().map(|()| "DELETE 0".to_owned())?,
             _ => {
                 state.note_query(Timestamp(1));
                 "SELECT 1".to_owned()
