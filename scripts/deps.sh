@@ -23,6 +23,7 @@ redis            programs    redis-cli=redis-tools redis-benchmark=redis-tools
 redis-server     redis_server
 postgres         postgres_server
 jdbc             jdbc
+pgx              pgx
 rails            rails
 node             node_js     20.19
 go               go_with_grpc
@@ -129,6 +130,11 @@ postgres_server() {
 jdbc() {
     programs javac=default-jdk-headless openssl
     [ -e /usr/share/java/postgresql.jar ] || debian libpostgresql-jdbc-java
+}
+
+pgx() {
+    has go && GO111MODULE=off GOPATH="${GOPATH:-}:/usr/share/gocode" go list github.com/jackc/pgx/v4 >/dev/null 2>&1 ||
+        debian golang-go golang-github-jackc-pgx-v4-dev
 }
 
 rails() {

@@ -20,13 +20,15 @@ sample)
         exit
     }
     environment=$(scripts/deps.sh --dir postgres-sample)/sample
-    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,fdw,reporting_tools,random}.py)
+    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,fdw,reporting_tools,random,writes,copy,random_writes}.py)
     ;;
 all)
-    scripts/deps.sh postgres postgres-clients jdbc node rails
+    scripts/deps.sh postgres postgres-clients jdbc pgx node rails
     environment=$(scripts/deps.sh --dir postgres-clients)/python
     tests=("$CLIENTS" --ignore "$CLIENTS/test_superset.py")
-    javac -Xlint:all -Werror -d "$out" $CLIENTS/Jdbc.java
+    javac -Xlint:all -Werror -d "$out" $CLIENTS/*.java
+    GO111MODULE=off GOPATH=${GOPATH:-}:/usr/share/gocode go build -o "$out/pgx-metering" $CLIENTS/pgx_metering.go
+    export ISOTHERM_PGX=$out/pgx-metering
     export CLASSPATH=$out:/usr/share/java/postgresql.jar
     ;;
 superset)

@@ -7,7 +7,7 @@ from compare import Alike, assert_same
 from harness.cluster import Cluster
 from harness.temporary import temporary_cluster
 from rows import TABLES
-from servers import Server, fill_isotherm, fill_postgres, port_of, temporary_postgres
+from servers import Server, drop_tables, fill_isotherm, fill_postgres, port_of, temporary_postgres
 
 
 @pytest.fixture(scope="session")
@@ -32,6 +32,14 @@ def cluster() -> Iterator[Cluster]:
 @pytest.fixture(scope="session")
 def isotherm(cluster: Cluster) -> Server:
     return Server(port_of(cluster))
+
+
+@pytest.fixture
+def scratch(postgres: Server, isotherm: Server) -> Iterator[None]:
+    """For a test that creates tables, which the tests of the catalog must not see."""
+    yield
+    for server in (postgres, isotherm):
+        drop_tables(server, kept=TABLES)
 
 
 @pytest.fixture

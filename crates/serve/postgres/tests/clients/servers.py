@@ -53,11 +53,11 @@ def psql(server: Server, *commands: str) -> str:
     return output(*program("psql"), "--no-psqlrc", "--set=ON_ERROR_STOP=1", *arguments, server.url)
 
 
-def jdbc(server: Server, *arguments: str, zone: str = "Europe/Berlin") -> list[str]:
-    """The lines that Jdbc.java prints."""
+def jdbc(server: Server, *arguments: str, zone: str = "Europe/Berlin", main: str = "Jdbc") -> list[str]:
+    """The lines that a program in Java prints."""
     url = f"jdbc:postgresql://{HOST}:{server.port}/{DATABASE}?{urlencode({'user': server.user, **server.options})}"
     return output(
-        "java", "-XX:TieredStopAtLevel=1", f"-Duser.timezone={zone}", "Jdbc", url, *arguments, LC_ALL="C.UTF-8"
+        "java", "-XX:TieredStopAtLevel=1", f"-Duser.timezone={zone}", main, url, *arguments, LC_ALL="C.UTF-8"
     ).split("\n")
 
 
@@ -96,15 +96,12 @@ def lines(table: Table) -> list[str]:
 
 
 def fill_postgres(server: Server, tables: Sequence[Table]) -> None:
-    """Afterwards it refuses writes, as Isotherm's port does."""
     with psycopg.connect(server.url) as connection:
-        connection.read_only = False
         for table in tables:
             columns = table.columns.replace(" text", ' text COLLATE "C"')
             # Unlike INSERT, this stores the rows in their order, which COPY shows.
             rows = f"SELECT * FROM json_to_recordset(%s) AS r({columns}) ORDER BY id"
             connection.execute(f"CREATE TABLE {table.name} AS {rows}", [f"[{','.join(lines(table))}]"])
-        connection.execute(f"ALTER DATABASE {DATABASE} SET default_transaction_read_only = on")
 
 
 def fill_isotherm(cluster: Cluster, tables: Sequence[Table]) -> None:
@@ -114,6 +111,16 @@ def fill_isotherm(cluster: Cluster, tables: Sequence[Table]) -> None:
         cluster.run("import", file, "--record", "--key", "id", "--prefix", f"{table.name}/")
         columns = (":".join(column.replace('"', "").rsplit(" ", 1)) for column in table.columns.split(", "))
         cluster.declare(table.name, f"{table.name}/{{id}}", *columns)
+
+
+def drop_tables(server: Server, kept: Sequence[Table]) -> None:
+    """Drops what a test has created. A counter goes with its table."""
+    with psycopg.connect(server.url, autocommit=True) as connection:
+        listed = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' AND table_name <> 'used'"
+        names = {name for (name,) in connection.execute(listed)} - {table.name for table in kept}
+        # A table of events goes before the table of its quotas.
+        for name in sorted(names):
+            connection.execute(f'DROP TABLE "{name}" CASCADE')
 
 
 def port_of(cluster: Cluster) -> int:
