@@ -45,7 +45,7 @@ pub struct Up {
     /// can get them later, and keeps them
     #[arg(long)]
     pub redis: bool,
-    /// Give each node a read-only port for PostgreSQL clients, and print a command for psql; with up to ten nodes they
+    /// Give each node a port for PostgreSQL clients, and print a command for psql; with up to ten nodes they
     /// begin 30 above --base-port. A stopped cluster can get them later, and keeps them
     #[arg(long)]
     pub postgres: bool,

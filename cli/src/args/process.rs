@@ -129,7 +129,7 @@ pub struct Node {
     /// Address to listen on for Redis clients, such as 127.0.0.1:7420; without it the node has no Redis port
     #[arg(long, env = "ISOTHERM_REDIS_LISTEN", value_parser = listen_address)]
     pub redis_listen: Option<SocketAddr>,
-    /// Address to listen on for PostgreSQL clients, which can only read, such as 127.0.0.1:7430; without it the node has
+    /// Address to listen on for PostgreSQL clients, such as 127.0.0.1:7430; without it the node has
     /// no PostgreSQL port
     #[arg(long, env = "ISOTHERM_POSTGRES_LISTEN", value_parser = listen_address)]
     pub postgres_listen: Option<SocketAddr>,

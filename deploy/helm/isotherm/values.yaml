@@ -42,7 +42,7 @@ node:
   zoneLabel: auto
   # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
   redis: false
-  # The same for PostgreSQL clients, which can only read, at NAME-client:5432.
+  # The same for PostgreSQL clients, at NAME-client:5432.
   postgres: false
   # A node sizes its caches and buffers by requests.memory, unless extraArgs has --memory-bytes.
   resources:

@@ -44,5 +44,6 @@ pub async fn error_for_a_prefix_leads_to_its_declaration(operator: &Operated) {
         .ok("table create users --key redis/0/user:{name} --column age:bigint --column city:text");
     assert_eq!(wire.rows(TABLES).await, "users");
     assert_eq!(wire.rows("SELECT _key, city FROM users WHERE age > 10").await, "user:bob Rome");
-    wire.refuses("INSERT INTO users VALUES (1)", "25006").await;
+    wire.rows("INSERT INTO users VALUES ('cy', 40, 'Oslo')").await;
+    assert_eq!(wire.rows("SELECT _key FROM users WHERE city = 'Oslo'").await, "user:cy");
 }

@@ -10,6 +10,7 @@ mod protocol;
 mod rights;
 mod snapshots;
 pub mod wire;
+mod writes;
 
 use crate::common::client;
 use crate::common::operated::Operated;
@@ -34,6 +35,11 @@ async fn one_node_keeps_to_the_protocol_and_its_limits() {
     protocol::portals_go_on_until_their_transaction_ends(wire).await;
     protocol::error_skips_only_to_the_next_sync(wire).await;
     protocol::unnamed_statement_reads_the_rows_of_its_execute(&operator).await;
+    let mut other = connect(cluster, FIRST).await;
+    writes::only_sync_commits(wire, &mut other).await;
+    writes::portal_writes_once(wire).await;
+    writes::copy_ends_only_with_its_last_message(wire, other).await;
+    wire.rows("DEALLOCATE ALL").await;
     limits::statements_and_portals_are_counted(wire).await;
     tokio::join!(
         limits::slow_cursor_outlasts_the_idle_limit(wire),

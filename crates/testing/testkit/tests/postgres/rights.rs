@@ -12,8 +12,8 @@ use isotherm_testkit::{ProcessCluster, isotherm_binary};
 use std::fs;
 use tempfile::TempDir;
 
-/// `ann` has a token and may read `wide/`. `bob` has a certificate and may read `orders/bob/`. All that neither may know
-/// has `secret` in it.
+/// `ann` has a token and may read `wide/`. `bob` has a certificate and may read `orders/bob/`. `di` may write `orders/di/`.
+/// All that they may not know has `secret` in it.
 struct Office {
     root: Operator,
     cluster: ProcessCluster,
@@ -39,6 +39,7 @@ impl Office {
             r#"put orders/cy/1 {"price":1,"secret_note":"secret"}"#,
             r#"put secrets/1 {"pay_secret":1}"#,
             "cert create-client bob --read orders/bob/ --ca ca --out bob",
+            "cert create-client di --write orders/di/ --ca ca --out di",
             "user create ann",
             "grant ann read --prefix wide/",
             "token create ann --out ann",
@@ -82,6 +83,7 @@ async fn users_see_and_do_only_what_they_are_granted() {
     let office = &Office::start().await;
     login_needs_tls_and_a_proof_of_the_named_user(office).await;
     names_of_others_stay_hidden(office).await;
+    writes_need_the_rights_to_their_keys(office).await;
     only_its_user_ends_a_connection(office).await;
     revocation_ends_idle_and_busy_connections(office).await;
     for credentials in [Credentials::plain(), office.credentials("ann")] {
@@ -156,6 +158,33 @@ async fn names_of_others_stay_hidden(office: &Office) {
     assert_eq!(bob.rows("SELECT price FROM orders WHERE _key = 'orders/bob/7'").await, "");
     office.audited("data", &["\"bob\"", "orders/bob/7"]).await;
     office.audited("refusal", &["\"ann\"", "orders/"]).await;
+}
+
+async fn writes_need_the_rights_to_their_keys(office: &Office) {
+    let bob = &mut office.log_in("bob").await.unwrap();
+    bob.refuses("INSERT INTO orders VALUES ('bob', '2', 1)", "42501").await;
+    bob.refuses("DELETE FROM orders WHERE customer = 'bob'", "42501").await;
+    let di = &mut office.log_in("di").await.unwrap();
+    di.rows("INSERT INTO orders VALUES ('di', '1', 1)").await;
+    for sql in [
+        "INSERT INTO orders VALUES ('di', '2', 1), ('al', '2', 1)",
+        "INSERT INTO orders VALUES ('al', '1', 1) ON CONFLICT DO NOTHING",
+        "INSERT INTO orders VALUES ('di', '2', 1); INSERT INTO orders VALUES ('al', '1', 1)",
+        "INSERT INTO orders SELECT 'di', id, pay_secret FROM secrets",
+        "INSERT INTO secrets (nothing) VALUES (1)",
+        "INSERT INTO absent VALUES (1)",
+        "COPY secrets FROM STDIN",
+        "UPDATE orders SET customer = 'al', id = '2' WHERE customer = 'di'",
+        "UPDATE orders SET price = 0",
+        "DELETE FROM orders WHERE customer = 'al' AND id = '1' RETURNING price",
+        "ALTER TABLE orders DROP COLUMN price",
+        "TRUNCATE orders",
+        "DROP TABLE orders",
+    ] {
+        di.refuses(sql, "42501").await;
+    }
+    assert_eq!(di.rows("DELETE FROM orders WHERE customer = 'di' RETURNING id").await, "1");
+    office.audited("data", &["\"di\"", "orders/di/1"]).await;
 }
 
 async fn only_its_user_ends_a_connection(office: &Office) {

@@ -176,7 +176,7 @@ impl Wire {
                 b'n' => "no data".into(),
                 b's' => "suspended".into(),
                 b'I' => "empty".into(),
-                b'H' | b'd' | b'c' => "copy".into(),
+                b'G' | b'H' | b'd' | b'c' => "copy".into(),
                 _ => panic!("message {tag}: {body:?}"),
             };
         }

@@ -97,7 +97,7 @@ SELECT sum(x) FROM mixed
 SELECT sum(x) FROM broken
 SELECT $1::int -- with one
 SELECT $1::int -- with 1 2
-INSERT INTO orders (id) VALUES (9); UPDATE orders SET qty = 1; DELETE FROM orders; CREATE TABLE t (n int); DROP TABLE orders
+SET default_transaction_read_only = on; INSERT INTO orders (id) VALUES (9); UPDATE orders SET qty = 1; DELETE FROM orders; CREATE TABLE t (n int); DROP TABLE orders
 BEGIN; SELECT count(*) FROM orders; SET TRANSACTION ISOLATION LEVEL SERIALIZABLE
 SAVEPOINT s
 BEGIN; ROLLBACK TO absent
