@@ -85,7 +85,7 @@ SCRIPTS = {
         COMMIT""",
     "read only": """
         BEGIN READ ONLY; INSERT INTO notes VALUES (1)
-        ROLLBACK AND CHAIN; SHOW transaction_read_only; SELECT 1; SET TRANSACTION READ WRITE
+        ROLLBACK; BEGIN READ ONLY; COMMIT AND CHAIN; SHOW transaction_read_only; SELECT 1; SET TRANSACTION READ WRITE
         ROLLBACK; BEGIN; INSERT INTO notes VALUES (2); SAVEPOINT a; SET transaction_read_only = on; DELETE FROM notes
         ROLLBACK TO a; INSERT INTO notes VALUES (3); SET TRANSACTION READ ONLY; COMMIT
         SET default_transaction_read_only = on
