@@ -7,7 +7,14 @@ from compare import Alike, assert_same
 from harness.cluster import Cluster
 from harness.temporary import temporary_cluster
 from rows import TABLES
-from servers import Server, drop_tables, fill_isotherm, fill_postgres, port_of, temporary_postgres
+from servers import (
+    Server,
+    drop_tables,
+    fill_isotherm,
+    fill_postgres,
+    port_of,
+    temporary_postgres,
+)
 
 
 @pytest.fixture(scope="session")

@@ -19,7 +19,7 @@ ODD = [*NOTES, "\\.", "\n\\.\n", "\\N", "NULL", "\r\n", "\b\f\v\x01", '"', "a/b%
 
 def rows(server: Server, table: str) -> list[Any]:
     with psycopg.connect(server.url) as connection:
-        return connection.execute(f"SELECT * FROM {table} ORDER BY id").fetchall()
+        return list(connection.execute(f"SELECT * FROM {table} ORDER BY id"))
 
 
 def copy(connection: psycopg.Connection[Any], sql: str, *pieces: bytes) -> object:
@@ -107,9 +107,11 @@ def test_large_copy_runs_in_parts_only_on_request(isotherm: Server) -> None:
     data = "".join(f"{n}\t{'x' * 30}\n" for n in range(12_000)).encode()
     with psycopg.connect(isotherm.url, autocommit=True) as connection:
         connection.execute(PAIRS)
-        with pytest.raises(psycopg.errors.ProgramLimitExceeded, match=r"isotherm\.in_parts"):
-            with connection.cursor().copy("COPY pairs (id, note) FROM STDIN") as sink:
-                sink.write(data)
+        with (
+            pytest.raises(psycopg.errors.ProgramLimitExceeded, match=r"isotherm\.in_parts"),
+            connection.cursor().copy("COPY pairs (id, note) FROM STDIN") as sink,
+        ):
+            sink.write(data)
         assert rows(isotherm, "pairs") == []
         connection.execute("SET isotherm.in_parts = on")
         # One message, which is longer than any other may be.

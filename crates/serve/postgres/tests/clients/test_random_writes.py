@@ -7,7 +7,7 @@ import os
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import nullcontext
-from typing import Any
+from typing import Any, TypeAlias
 
 import psycopg
 import pytest
@@ -20,7 +20,7 @@ STEPS, REFUSED, REFUSED_SHARE_MAX = 40, "0A000", 0.08
 COLUMNS = "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
 SPELLINGS = {"character varying": "varchar", " without time zone": "", " with time zone": "tz"}
 
-Connection = psycopg.Connection[Any]
+Connection: TypeAlias = psycopg.Connection[Any]
 
 
 def result(connection: Connection, write: Write) -> object:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
 
 import asyncpg
 import psycopg
@@ -19,7 +19,7 @@ from psycopg.types.json import Json, Jsonb
 from servers import Server, program
 
 pytestmark = pytest.mark.usefixtures("scratch")
-Connection = psycopg.Connection[Any]
+Connection: TypeAlias = psycopg.Connection[Any]
 NOTES = "CREATE TABLE notes (id integer PRIMARY KEY, n bigint NOT NULL DEFAULT 0 CHECK (n >= 0), note varchar(5))"
 MANY = "INSERT INTO notes (id) SELECT g FROM generate_series(1, 10001) AS g"
 
@@ -42,7 +42,7 @@ def outcome(connection: Connection, sql: str) -> object:
 
 
 def stored(connection: Connection) -> list[Any]:
-    return connection.execute("SELECT * FROM notes ORDER BY id").fetchall()
+    return list(connection.execute("SELECT * FROM notes ORDER BY id"))
 
 
 SCRIPTS = {
