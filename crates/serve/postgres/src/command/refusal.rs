@@ -28,10 +28,9 @@ pub(super) fn query(sql: &str) -> Result<String, PgError> {
         "LOCK" => "for one snapshot of all tables, use BEGIN ISOLATION LEVEL REPEATABLE READ",
         "DO" | "CALL" | "LOAD" => "there are no procedures, so send each query by itself",
         "CHECKPOINT" => "leave it out, because a write is durable when it is acknowledged",
-        "INSERT" | "UPDATE" | "DELETE" | "CREATE" | "ALTER" | "DROP" | "TRUNCATE" => {
+        "INSERT" | "UPDATE" | "DELETE" | "MERGE" | "CREATE" | "ALTER" | "DROP" | "TRUNCATE" => {
             return Err(nested_write());
         }
-        "MERGE" => "use INSERT with ON CONFLICT",
         "GRANT" | "REVOKE" | "REASSIGN" | "SECURITY" => "give rights to keys with `isotherm user`",
         "VACUUM" | "ANALYZE" | "ANALYSE" | "REINDEX" | "CLUSTER" => {
             "leave it out, because tables need no maintenance"

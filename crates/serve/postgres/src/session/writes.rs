@@ -5,7 +5,7 @@ use super::portals::Prepared;
 use super::state::Session;
 use crate::command::Command;
 use crate::socket::Socket;
-use isotherm_gateway::{StatementKind, Written};
+use isotherm_gateway::Written;
 use isotherm_pgtypes::{Datum, PgError, SqlState};
 
 impl Session {
@@ -31,7 +31,7 @@ impl Session {
             _ => self.change(statement, values, &interrupts, socket).await,
         };
         let mut written = written.map_err(|halt| match halt {
-            Halt::Failed(error) => self.with_progress(error, &statement.command).into(),
+            Halt::Failed(error) => self.with_progress(error).into(),
             ended => ended,
         })?;
         let level = self.state.settings().get("client_min_messages");
@@ -70,14 +70,8 @@ impl Session {
     }
 
     /// Says what stays of a statement that has failed.
-    fn with_progress(&self, mut error: PgError, command: &Command) -> PgError {
-        let is_definition = matches!(command, Command::Write(sql) if matches!(StatementKind::of(sql), StatementKind::Definition));
-        let note = if is_definition && error.state == SqlState::QUERY_CANCELED {
-            Some("the change may have begun: repeat the statement".to_owned())
-        } else {
-            self.progress.note()
-        };
-        if let Some(note) = note.filter(|note| !error.message.contains(note)) {
+    fn with_progress(&self, mut error: PgError) -> PgError {
+        if let Some(note) = self.progress.note().filter(|note| !error.message.contains(note.as_str())) {
             error.message = format!("{}; {note}", error.message);
         }
         error
