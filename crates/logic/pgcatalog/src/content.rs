@@ -3,7 +3,7 @@
 use crate::cell::IntoDatum;
 use crate::error::Result;
 use crate::kind::Kind;
-use crate::objects::{Objects, ROLE};
+use crate::objects::{Attribute, Objects, ROLE};
 use crate::schema::names::KEYWORDS;
 use crate::schema::relations::{CATALOG, PUBLIC, SCHEMAS, schema_oid};
 use crate::schema::types::{self, PROCS};
@@ -13,8 +13,8 @@ use isotherm_plan::value::Value;
 const DATABASE: u32 = 16384;
 
 type RelationRows = Vec<Vec<Datum>>;
-/// Makes the cells for a column of a table, from its position, name and type.
-pub(crate) type ColumnRow = fn(usize, &str, Type) -> Vec<Datum>;
+/// Makes the cells for a column of a table.
+pub(crate) type ColumnRow = fn(Attribute<'_>) -> Vec<Datum>;
 
 /// The rows of one relation. A row holds only the cells that vary, and a column that is not named here is null.
 pub(crate) struct Content {
@@ -32,6 +32,7 @@ pub(crate) struct Content {
 macro_rules! row {
     ($($cell:expr),*) => { vec![$($cell.cell()),*] };
 }
+pub(crate) use row;
 
 pub(crate) const EMPTY: Content =
     Content { relation: "", given: "", rows: |_| Ok(Vec::new()), fixed: "", per_column: None };
@@ -57,11 +58,11 @@ pub(crate) const CONTENTS: &[Content] = &[
         given: "attrelid",
         rows: |all| Ok(all.tables().iter().map(|table| row![table.oid]).collect()),
         fixed: "attstattarget,attcacheoff=-1 attndims,attinhcount=0 attislocal=t \
-            attcompression,attidentity,attgenerated= attnotnull,atthasdef,atthasmissing,attisdropped=f",
+            attcompression,attidentity,attgenerated= atthasmissing,attisdropped=f",
         per_column: Some((
             "attnum attname atttypid attlen atttypmod \
-            attbyval attalign attstorage attcollation",
-            |position, name, of| {
+            attbyval attalign attstorage attcollation attnotnull atthasdef",
+            |Attribute { position, name, kind: of, is_not_null, default }| {
                 row![
                     position,
                     name,
@@ -71,24 +72,28 @@ pub(crate) const CONTENTS: &[Content] = &[
                     types::is_by_value(of),
                     types::alignment(of),
                     types::storage(of),
-                    types::column_collation(of)
+                    types::column_collation(of),
+ is_not_null,
+ default.is_some()
                 ]
             },
         )),
     },
     Content {
         relation: "pg_class",
-        given: "oid relname relnamespace relkind relam",
+        given: "oid relname relnamespace relkind relam relchecks",
         rows: |all| {
             let rows = all.tables().into_iter().map(|table| {
                 let (kind, method) = if table.is_view() { ("v", 0_u32) } else { ("r", 2) };
-                row![table.oid, table.name, schema_oid(table.schema), kind, method]
+                let constraints = all.rules(table.oid).into_iter().flat_map(|own| &own.constraints);
+                let checks = constraints.filter(|own| own.condition.is_some()).count();
+                row![table.oid, table.name, schema_oid(table.schema), kind, method, checks]
             });
             Ok(rows.collect())
         },
         // With a nonzero `relpages`, DuckDB would read a table by `ctid`.
         fixed: "relpages,reltype,reloftype,relfilenode,reltablespace,relallvisible=0 \
-            reltoastrelid,relchecks,relrewrite,relfrozenxid,relminmxid=0 relowner=10 \
+            reltoastrelid,relrewrite,relfrozenxid,relminmxid=0 relowner=10 \
             reltuples=-1 relpersistence=p relreplident=d relispopulated=t \
             relhasindex,relisshared,relhasrules,relhastriggers,relhassubclass=f \
             relrowsecurity,relforcerowsecurity,relispartition=f",
@@ -219,17 +224,21 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
     Content {
         relation: "columns",
-        given: "- table_catalog udt_catalog table_schema table_name",
+        given: "- table_catalog udt_catalog table_schema table_name is_updatable",
         rows: |all| {
             let (tables, database) = (all.tables().into_iter(), &database(all));
-            Ok(tables.map(|one| row![one.oid, database, database, one.schema, one.name]).collect())
+            let rows = tables.map(|one| {
+                row![one.oid, database, database, one.schema, one.name, yes_or_no(all.is_writable(one.oid))]
+            });
+            Ok(rows.collect())
         },
-        fixed: "udt_schema=pg_catalog is_generated=NEVER is_nullable=YES \
-            is_self_referencing,is_identity,identity_cycle,is_updatable=NO",
+        fixed: "udt_schema=pg_catalog is_generated=NEVER \
+            is_self_referencing,is_identity,identity_cycle=NO",
         per_column: Some((
             "ordinal_position dtd_identifier column_name data_type udt_name \
             character_octet_length numeric_precision numeric_precision_radix numeric_scale \
-            datetime_precision collation_schema collation_name",
+            datetime_precision collation_schema collation_name \
+            is_nullable column_default character_maximum_length",
             standard_column,
         )),
     },
@@ -243,16 +252,16 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
     Content {
         relation: "tables",
-        given: "table_catalog table_schema table_name table_type",
+        given: "table_catalog table_schema table_name table_type is_insertable_into",
         rows: |all| {
             let database = &database(all);
             let rows = all.tables().into_iter().map(|table| {
                 let kind = if table.is_view() { "VIEW" } else { "BASE TABLE" };
-                row![database, table.schema, table.name, kind]
+                row![database, table.schema, table.name, kind, yes_or_no(all.is_writable(table.oid))]
             });
             Ok(rows.collect())
         },
-        fixed: "is_insertable_into,is_typed=NO",
+        fixed: "is_typed=NO",
         ..EMPTY
     },
 ];
@@ -292,8 +301,13 @@ fn type_row(of: Type) -> Vec<Datum> {
     row
 }
 
-fn standard_column(position: usize, name: &str, of: Type) -> Vec<Datum> {
+fn yes_or_no(holds: bool) -> &'static str {
+    if holds { "YES" } else { "NO" }
+}
+
+fn standard_column(column: Attribute<'_>) -> Vec<Datum> {
     use Scalar as S;
+    let Attribute { position, name, kind: of, is_not_null, default } = column;
     let scalar = (!of.is_array).then_some(of.scalar);
     let (precision, radix, scale) = match scalar {
         Some(S::Int2 | S::Int4 | S::Int8) => (Some(of.size().unsigned_abs() * 8), Some(2), Some(0)),
@@ -307,7 +321,8 @@ fn standard_column(position: usize, name: &str, of: Type) -> Vec<Datum> {
         Some(S::Timestamp | S::TimestampTz | S::Interval) => Some(6),
         _ => None,
     };
-    let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar)).then_some(1_i32 << 30);
+    let length = of.precision.filter(|_| scalar == Some(S::Varchar)).map(i32::from);
+    let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar)).then_some(length.map_or(1 << 30, |own| 4 * own));
     let kind = scalar.map_or("ARRAY".to_owned(), |scalar| Kind::One(scalar).to_string());
     let has_collation = types::column_collation(of) != 0;
     row![
@@ -322,6 +337,9 @@ fn standard_column(position: usize, name: &str, of: Type) -> Vec<Datum> {
         scale,
         places,
         has_collation.then_some(CATALOG),
-        has_collation.then_some("C")
+        has_collation.then_some("C"),
+ yes_or_no(!is_not_null),
+ default,
+ length
     ]
 }

@@ -1,6 +1,6 @@
 //! The input of the interpreter, and its output.
 
-use isotherm_pgtypes::{Column, Datum, Zone};
+use isotherm_pgtypes::{Column, Datum, TableRules, Zone};
 use isotherm_types::Timestamp;
 use std::collections::BTreeMap;
 
@@ -23,6 +23,8 @@ pub struct Facts {
     pub backends: Vec<Backend>,
     /// The columns of each table.
     pub tables: BTreeMap<String, Vec<Column>>,
+    /// The rules of those tables.
+    pub rules: BTreeMap<String, TableRules>,
 }
 
 /// A row of `pg_stat_activity`.

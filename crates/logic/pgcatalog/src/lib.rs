@@ -6,16 +6,17 @@
 //! | module | what |
 //! |---|---|
 //! | `schema` | the relations, types and functions that exist |
-//! | `objects`, `content` | OIDs and rows, from the facts |
+//! | `objects`, `content`, `constraints` | OIDs and rows, from the facts |
 //! | `bind` | resolves names and types and orders joins, without any facts; its result is a `tree` |
 //! | `run` | evaluates the tree within a budget |
 //!
-//! Most hard expressions of drivers concern indexes, constraints and policies, whose relations are empty. So an unknown
+//! Most hard expressions of drivers concern indexes, triggers and policies, whose relations are empty. So an unknown
 //! function, operator or type fails only when a row reaches it.
 
 mod bind;
 mod cell;
 mod concerns;
+mod constraints;
 mod content;
 mod error;
 mod facts;

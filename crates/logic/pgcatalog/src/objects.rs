@@ -6,7 +6,7 @@ use crate::kind::{Kind, Reg};
 use crate::schema::names::{quote, split};
 use crate::schema::relations::{CATALOG, PUBLIC, RELATIONS, Relation, SCHEMAS, schema_oid};
 use crate::schema::types::{PROCS, PSEUDO_TYPES};
-use isotherm_pgtypes::Type;
+use isotherm_pgtypes::{Constraint, TableRules, Type};
 use std::collections::BTreeMap;
 
 pub(crate) const ROLE: u32 = 10;
@@ -33,11 +33,22 @@ impl Table<'_> {
     }
 }
 
+/// A column of a table.
+pub(crate) struct Attribute<'f> {
+    /// From 1.
+    pub position: usize,
+    pub name: &'f str,
+    pub kind: Type,
+    pub is_not_null: bool,
+    pub default: Option<&'f str>,
+}
+
 pub(crate) struct Objects<'f> {
     pub facts: &'f Facts,
     tables: BTreeMap<u32, Table<'f>>,
     /// The OIDs of the users' tables.
     oids: BTreeMap<&'f str, u32>,
+    constraints: BTreeMap<u32, (Table<'f>, &'f Constraint)>,
 }
 
 /// Whether `search_path` names the schema. Without the setting, it has only `public`.
@@ -52,23 +63,33 @@ fn hash(name: &str) -> u32 {
     name.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
+/// The OID for a `hash`. Of two objects with one hash, the later takes the next free number.
+fn free_oid<T>(hash: u32, taken: &BTreeMap<u32, T>) -> u32 {
+    let mut oid = OIDS.start + hash % (OIDS.end - OIDS.start);
+    while taken.contains_key(&oid) {
+        oid = if oid + 1 < OIDS.end { oid + 1 } else { OIDS.start };
+    }
+    oid
+}
+
 impl<'f> Objects<'f> {
     pub fn new(facts: &'f Facts) -> Self {
         let mut tables = BTreeMap::new();
         for relation @ &Relation { oid, schema, name, .. } in RELATIONS.iter() {
             tables.insert(oid, Table { oid, schema, name, system: Some(relation) });
         }
-        let mut oids: BTreeMap<_, _> =
-            facts.tables.keys().map(|name| (&name[..], hash(name))).collect();
-        // Of two names with one hash, the greater takes the next free number.
-        for (name, oid) in &mut oids {
-            *oid = OIDS.start + *oid % (OIDS.end - OIDS.start);
-            while tables.contains_key(oid) {
-                *oid = if *oid + 1 < OIDS.end { *oid + 1 } else { OIDS.start };
+        let (mut oids, mut constraints) = (BTreeMap::new(), BTreeMap::new());
+        for name in facts.tables.keys() {
+            let oid = free_oid(hash(name), &tables);
+            let table = Table { oid, schema: PUBLIC, name, system: None };
+            tables.insert(oid, table);
+            oids.insert(name.as_str(), oid);
+            for own in facts.rules.get(name).into_iter().flat_map(|rules| &rules.constraints) {
+                let oid = free_oid(hash(&format!("{name}.{}", own.name)), &constraints);
+                constraints.insert(oid, (table, own));
             }
-            tables.insert(*oid, Table { oid: *oid, schema: PUBLIC, name, system: None });
         }
-        Self { facts, tables, oids }
+        Self { facts, tables, oids, constraints }
     }
 
     /// All tables. The users' tables come first, ordered by name.
@@ -81,13 +102,36 @@ impl<'f> Objects<'f> {
         self.tables.get(&oid).copied()
     }
 
-    pub fn columns(&self, oid: u32) -> Vec<(&'f str, Type)> {
+    pub fn rules(&self, oid: u32) -> Option<&'f TableRules> {
+        self.facts.rules.get(self.table(oid).filter(|table| table.system.is_none())?.name)
+    }
+
+    pub fn is_writable(&self, oid: u32) -> bool {
+        self.rules(oid).is_some_and(|own| own.is_writable)
+    }
+
+    /// Each with its OID and its table.
+    pub fn constraints(&self) -> impl Iterator<Item = (u32, Table<'f>, &'f Constraint)> {
+        self.constraints.iter().map(|(oid, (table, own))| (*oid, *table, *own))
+    }
+
+    pub fn constraint(&self, oid: u32) -> Option<(Table<'f>, &'f Constraint)> {
+        self.constraints.get(&oid).copied()
+    }
+
+    pub fn columns(&self, oid: u32) -> Vec<Attribute<'f>> {
         let Some(table) = self.tables.get(&oid) else { return Vec::new() };
+        let rules = self.rules(oid).map_or(&[][..], |own| &own.columns[..]);
+        let attribute = |(at, (name, kind)): (usize, (&'f str, Type))| {
+            let (is_not_null, default) = rules.get(at).map_or((false, None), |own| (own.0, own.1.as_deref()));
+            Attribute { position: at + 1, name, kind, is_not_null, default }
+        };
         if let Some(relation) = table.system {
-            return relation.columns.iter().map(|(name, kind)| (*name, kind.announced())).collect();
+            let columns = relation.columns.iter().map(|(name, kind)| (*name, kind.announced()));
+            return columns.enumerate().map(attribute).collect();
         }
-        let columns = self.facts.tables.get(table.name);
-        columns.into_iter().flatten().map(|column| (&column.name[..], column.kind)).collect()
+        let columns = self.facts.tables.get(table.name).into_iter().flatten();
+        columns.map(|column| (&column.name[..], column.kind)).enumerate().map(attribute).collect()
     }
 
     /// The OID for a name as SQL writes it.

@@ -17,6 +17,7 @@ mod interval;
 mod jsonb;
 mod numeric;
 mod rows;
+mod rules;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -32,5 +33,6 @@ pub use error::{ErrorField, PgError, SqlState};
 pub use format::WireFormat;
 pub use interval::interval_parts;
 pub use rows::RowEncoder;
+pub use rules::{Constraint, TableRules};
 pub use types::{Column, DecimalPlaces, Description, Scalar, Type};
 pub use zone::Zone;

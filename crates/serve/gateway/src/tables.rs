@@ -6,7 +6,8 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::request::Searched;
 use isotherm_client::{Client, ScanOptions};
-use isotherm_pgtypes::Column;
+use isotherm_pgtypes::{Column, Constraint, TableRules};
+use isotherm_schema::Table;
 use isotherm_sql::{TableSearch, declared_columns};
 use isotherm_transport::Principal;
 use isotherm_types::{KeyRange, Timestamp};
@@ -28,18 +29,43 @@ impl Gateway {
         find_tables(&self.client, search, at, sender).await
     }
 
-    /// The columns of each declared table within `namespace` of which `sender` may read a key.
+    /// The columns and rules of each declared table within `namespace` of which `sender` may read a key.
     pub async fn declared_tables(
         &self,
         namespace: &[u8],
         sender: &Principal,
-    ) -> Result<BTreeMap<String, Vec<Column>>, GatewayError> {
+    ) -> Result<BTreeMap<String, (Vec<Column>, TableRules)>, GatewayError> {
         let tables = self.tables_to_describe().await?;
-        let visible = tables.within(namespace).filter(|(_, table)| {
-            may_read_any(sender, &KeyRange::prefix(&[namespace, &table.key().prefix()].concat()))
+        let visible = tables.within(namespace).filter_map(|(name, table)| {
+            let keys = KeyRange::prefix(&[namespace, &table.key().prefix()].concat());
+            let is_writable = sender.grants().is_none_or(|all| {
+                all.iter().any(|own| own.may_write && KeyRange::prefix(&own.prefix).overlaps(&keys))
+            });
+            let described = || (name.clone(), (declared_columns(&table), rules_of(&table, is_writable)));
+            may_read_any(sender, &keys).then(described)
         });
-        Ok(visible.map(|(name, table)| (name.clone(), declared_columns(&table))).collect())
+        Ok(visible.collect())
     }
+}
+
+/// Only `CREATE TABLE` gives a primary key, because other declarations allow several spellings of one value in a key.
+fn rules_of(table: &Table, is_writable: bool) -> TableRules {
+    let declaration = table.declaration();
+    let key = if declaration.is_strict { table.primary_key() } else { &[] };
+    let columns = declaration.columns.iter().enumerate();
+    let columns = columns.map(|(at, own)| (own.not_null || key.contains(&at), own.default_text()));
+    let primary_key = declaration.is_strict.then(|| Constraint {
+        name: table.primary_key_name(),
+        columns: key.to_vec(),
+        condition: None,
+    });
+    let checks = declaration.checks.iter().map(|check| Constraint {
+        name: check.name.clone(),
+        columns: check.predicate.columns.iter().filter_map(|name| table.position(name)).collect(),
+        condition: Some(check.predicate.text.clone()),
+    });
+    let constraints = primary_key.into_iter().chain(checks).collect();
+    TableRules { is_writable, columns: columns.collect(), constraints }
 }
 
 /// Completes a new search. Whatever rights `client` has, it reads only keys that `sender` may read, and that is audited as a scan.

@@ -3,6 +3,7 @@
 use super::join_order::Unordered;
 use super::state::{Binder, Field, qualified, rename};
 use crate::cell::IntoDatum;
+use crate::constraints;
 use crate::content::{CONTENTS, Content, EMPTY, KEYWORD_LIST};
 use crate::error::{Result, fail, unsupported};
 use crate::kind::{BOOL, INT8, Kind, TEXT};
@@ -159,7 +160,7 @@ impl Binder {
         }
         match Relation::find(schema, name) {
             Some(relation) => {
-                let content = CONTENTS.iter().find(|content| content.relation == name);
+                let content = CONTENTS.iter().chain(constraints::CONTENTS).find(|content| content.relation == name);
                 self.relation(content.unwrap_or(&EMPTY), &relation.columns)
             }
             None if schema.map_or(name.starts_with("pg_"), is_system_schema) => {

@@ -91,7 +91,7 @@ impl<'r> Machine<'r> {
                 let columns = self
                     .objects
                     .columns(self.slots[*owner].as_ref().map_or(0, |table| table[0].oid()));
-                columns.into_iter().zip(1..).map(|((name, kind), at)| row(at, name, kind)).collect()
+                columns.into_iter().map(*row).collect()
             }
             Source::Function(call) => {
                 let values = match call.op {

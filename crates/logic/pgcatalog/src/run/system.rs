@@ -3,6 +3,7 @@
 use super::budget::row_bytes;
 use super::machine::Machine;
 use crate::cell::{IntoDatum, ReadDatum};
+use crate::constraints::column_names;
 use crate::error::{Result, fail, unsupported};
 use crate::facts::{Effect, Facts};
 use crate::kind::Reg;
@@ -89,9 +90,20 @@ impl Machine<'_> {
             }
             // There are no comments, and sizes are not known.
             _ if name.ends_with("_description") || name.ends_with("_size") => Datum::NULL,
+            // The catalog has expressions as their text.
+            "pg_get_expr" => args[0].clone(),
+            "pg_get_constraintdef" => {
+                let definition = objects.constraint(args[0].oid()).map(|(table, own)| match &own.condition {
+                    Some(condition) => format!("CHECK ({condition})"),
+                    None => {
+                        let names = column_names(objects, table, own).into_iter().map(quote);
+                        format!("PRIMARY KEY ({})", Vec::from_iter(names).join(", "))
+                    }
+                });
+                definition.cell()
+            }
             // PostgreSQL also returns null for an OID that is no such object.
-            "pg_get_constraintdef"
-            | "pg_get_indexdef"
+            "pg_get_indexdef"
             | "pg_get_triggerdef"
             | "pg_get_partkeydef"
             | "pg_get_serial_sequence" => Datum::NULL,
@@ -130,7 +142,7 @@ impl Machine<'_> {
         Ok(())
     }
 
-    /// The user may read whatever the catalog shows, and change nothing.
+    /// The user may read whatever the catalog shows, and write the tables in which it has a grant for that.
     fn has_privilege(&self, function: &str, args: &[Datum]) -> Result<Option<bool>> {
         let is_about_column = function == "has_column_privilege";
         let (role, args) = args.split_at(args.len() - 2 - usize::from(is_about_column));
@@ -148,11 +160,18 @@ impl Machine<'_> {
             _ => exists(Reg::Class, &args[0])?,
         };
         let rights = args[args.len() - 1].text().to_ascii_lowercase();
-        Ok(is_known.then(|| {
-            rights
-                .split(',')
-                .any(|right| matches!(right.trim(), "select" | "usage" | "connect" | "member"))
-        }))
+        let table = match args[0].integer() {
+            Some(_) => Some(args[0].oid()),
+            None if function.contains("table") || function.contains("column") => {
+                self.objects.find(Reg::Class, args[0].text())?
+            }
+            None => None,
+        };
+        let is_granted = |right: &str| match right.trim() {
+            "insert" | "update" | "delete" => table.is_some_and(|oid| self.objects.is_writable(oid)),
+            other => matches!(other, "select" | "usage" | "connect" | "member"),
+        };
+        Ok(is_known.then(|| rights.split(',').any(is_granted)))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::caller::{ask, ask_about, tables};
 use crate::content::CONTENTS;
 use crate::schema::relations::RELATIONS;
-use crate::{Effect, concerns};
+use crate::{Effect, concerns, constraints};
 
 #[test]
 fn the_statements_of_users_go_to_the_planner() {
@@ -114,7 +114,7 @@ fn oids_are_stable_and_distinct() {
 #[test]
 fn contents_fit_their_relations() {
     assert_eq!(RELATIONS.len(), include_str!("../schema/relations.txt").matches(';').count());
-    for content in CONTENTS {
+    for content in CONTENTS.iter().chain(constraints::CONTENTS) {
         let relation = RELATIONS.iter().find(|one| one.name == content.relation).unwrap();
         let fixed = content
             .fixed

@@ -5,7 +5,7 @@ use super::state::Session;
 use isotherm_gateway::{Gateway, PACER_CHECKPOINT};
 use isotherm_memory::Pool;
 use isotherm_pgcatalog::{Effect, Facts, Outcome};
-use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
+use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, TableRules, Type};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use std::cell::RefCell;
@@ -35,7 +35,9 @@ pub(super) async fn describe(
 }
 
 impl Session {
-    fn facts(&self, tables: BTreeMap<String, Vec<Column>>) -> Facts {
+    fn facts(&self, tables: BTreeMap<String, (Vec<Column>, TableRules)>) -> Facts {
+ let split = |(name, (columns, rules)): (String, (Vec<Column>, TableRules))| ((name.clone(), columns), (name, rules));
+ let (tables, rules) = tables.into_iter().map(split).unzip();
         let clock = || {
             Timestamp::from_physical_ms(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
         };
@@ -48,6 +50,7 @@ impl Session {
             settings: self.state.all(),
             backends: self.backend.siblings(),
             tables,
+            rules,
         }
     }
 
@@ -61,7 +64,7 @@ impl Session {
         let facts = self.facts(gateway.declared_tables(&self.login.namespace, sender).await?);
         let bytes = facts.tables.values().flatten().map(|own| size_of::<Column>() + own.name.len());
         let mut facts_memory = gateway.read_memory();
-        facts_memory.grow_to(bytes.sum())?;
+        facts_memory.grow_to(bytes.chain(facts.rules.values().map(TableRules::size_bytes)).sum())?;
         // The rest of the pool stays for the reads of other clients.
         let bytes_max = gateway.memory_plan().bytes(Pool::Reads) / 2;
         // The interpreter stops when a cancel has dropped this future.

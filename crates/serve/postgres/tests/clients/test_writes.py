@@ -175,6 +175,26 @@ def test_violation_names_its_column_and_key(alike: Alike) -> None:
     alike(run)
 
 
+def test_catalog_has_constraints_and_defaults(alike: Alike) -> None:
+    questions = [
+        """SELECT column_name, is_nullable, column_default, character_maximum_length, character_octet_length, is_updatable
+           FROM information_schema.columns WHERE table_name = 'notes' ORDER BY ordinal_position""",
+        """SELECT attname, attnotnull, pg_get_expr(adbin, adrelid) FROM pg_attribute
+           JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = 'notes'::regclass""",
+        """SELECT conname, contype, conkey, pg_get_constraintdef(oid, true), has_table_privilege(conrelid, 'DELETE')
+           FROM pg_constraint WHERE conrelid = 'notes'::regclass ORDER BY 1""",
+        """SELECT constraint_name, column_name, ordinal_position FROM information_schema.table_constraints
+           JOIN information_schema.key_column_usage k USING (constraint_name)
+           WHERE constraint_type = 'PRIMARY KEY' AND k.table_name = 'notes'""",
+    ]
+
+    def run(server: Server) -> object:
+        with connect(server, NOTES) as connection:
+            return [connection.execute(sql).fetchall() for sql in questions]
+
+    alike(run)
+
+
 def test_lost_update_fails_the_later_commit(isotherm: Server) -> None:
     with connect(isotherm, NOTES, "INSERT INTO notes VALUES (1)") as other:
         slow = connect(isotherm, "BEGIN", "SELECT n FROM notes WHERE id = 1", "UPDATE notes SET n = 1 WHERE id = 1")
