@@ -4,7 +4,7 @@ use crate::cell::ReadDatum;
 use crate::error::Result;
 use crate::kind::Kind;
 use crate::{Backend, Effect, Facts, Outcome, describe, run};
-use isotherm_pgtypes::{Column, Description, WireFormat, decode, encode};
+use isotherm_pgtypes::{Column, Constraint, Description, TableRules, WireFormat, decode, encode};
 use isotherm_sql::Checkpoint;
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ pub(crate) fn ask(sql: &str) -> Result<Answer> {
     ask_about(&usual_tables(), sql, &|_| true)
 }
 
-/// The lines `-- bind TEXT` give the parameters.
+/// The lines `-- bind TEXT` give the parameters. Only a table called `keyed` has rules.
 pub(crate) fn ask_about(
     tables: &Tables,
     sql: &str,
@@ -48,6 +48,11 @@ pub(crate) fn ask_about(
     let (user, database) = ("alice".to_owned(), "isotherm".to_owned());
     let settings =
         [("search_path", "\"$user\", public"), ("server_version_num", "150000"), ("jit", "off")];
+    let keyed = TableRules {
+        is_writable: true,
+        columns: vec![(true, Some("1".to_owned()))],
+        constraints: vec![Constraint { name: "key".to_owned(), columns: vec![0], condition: None }],
+    };
     let facts = Facts {
         backends: [7, 8, 9]
             .map(|pid| Backend { pid, user: user.clone(), database: database.clone() })
@@ -57,6 +62,7 @@ pub(crate) fn ask_about(
         database,
         pid: 7,
         tables: tables.clone(),
+        rules: [("keyed".to_owned(), keyed)].into(),
         ..Facts::default()
     };
     let description = describe(sql, &[], Checkpoint::default())?;

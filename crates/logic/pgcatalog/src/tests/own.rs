@@ -127,11 +127,7 @@ fn contents_fit_their_relations() {
                 "{name}"
             );
         }
-        assert!(
-            !ask(&format!("SELECT * FROM {}.{}", relation.schema, relation.name))
-                .unwrap()
-                .rows
-                .is_empty()
-        );
+        let sql = format!("SELECT * FROM {}.{}", relation.schema, relation.name);
+        assert!(!ask_about(&tables("keyed id:int4"), &sql, &|_| true).unwrap().rows.is_empty());
     }
 }
