@@ -28,7 +28,9 @@ pub(crate) const CONTENTS: &[Content] = &[
                 let (condition, is_key) = (own.condition.as_ref(), own.condition.is_none());
                 let kind = if is_key { "p" } else { "c" };
                 let mut row = row![oid, &own.name, table.oid, kind, is_key, condition];
-                row.push(Datum::Array(own.columns.iter().map(|at| Value::from(*at as u64 + 1)).collect()));
+                row.push(Datum::Array(
+                    own.columns.iter().map(|at| Value::from(*at as u64 + 1)).collect(),
+                ));
                 row
             });
             Ok(rows.collect())
@@ -81,7 +83,11 @@ fn usage(all: &Objects<'_>, is_wanted: fn(&Constraint) -> bool) -> Vec<Vec<Datum
     rows
 }
 
-pub(crate) fn column_names<'f>(all: &Objects<'f>, table: Table<'f>, of: &Constraint) -> Vec<&'f str> {
+pub(crate) fn column_names<'f>(
+    all: &Objects<'f>,
+    table: Table<'f>,
+    of: &Constraint,
+) -> Vec<&'f str> {
     let columns = all.facts.tables.get(table.name).map_or(&[][..], Vec::as_slice);
     of.columns.iter().filter_map(|at| Some(columns.get(*at)?.name.as_str())).collect()
 }

@@ -73,8 +73,8 @@ pub(crate) const CONTENTS: &[Content] = &[
                     types::alignment(of),
                     types::storage(of),
                     types::column_collation(of),
- is_not_null,
- default.is_some()
+                    is_not_null,
+                    default.is_some()
                 ]
             },
         )),
@@ -228,7 +228,14 @@ pub(crate) const CONTENTS: &[Content] = &[
         rows: |all| {
             let (tables, database) = (all.tables().into_iter(), &database(all));
             let rows = tables.map(|one| {
-                row![one.oid, database, database, one.schema, one.name, yes_or_no(all.is_writable(one.oid))]
+                row![
+                    one.oid,
+                    database,
+                    database,
+                    one.schema,
+                    one.name,
+                    yes_or_no(all.is_writable(one.oid))
+                ]
             });
             Ok(rows.collect())
         },
@@ -257,7 +264,13 @@ pub(crate) const CONTENTS: &[Content] = &[
             let database = &database(all);
             let rows = all.tables().into_iter().map(|table| {
                 let kind = if table.is_view() { "VIEW" } else { "BASE TABLE" };
-                row![database, table.schema, table.name, kind, yes_or_no(all.is_writable(table.oid))]
+                row![
+                    database,
+                    table.schema,
+                    table.name,
+                    kind,
+                    yes_or_no(all.is_writable(table.oid))
+                ]
             });
             Ok(rows.collect())
         },
@@ -322,7 +335,8 @@ fn standard_column(column: Attribute<'_>) -> Vec<Datum> {
         _ => None,
     };
     let length = of.precision.filter(|_| scalar == Some(S::Varchar)).map(i32::from);
-    let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar)).then_some(length.map_or(1 << 30, |own| 4 * own));
+    let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar))
+        .then_some(length.map_or(1 << 30, |own| 4 * own));
     let kind = scalar.map_or("ARRAY".to_owned(), |scalar| Kind::One(scalar).to_string());
     let has_collation = types::column_collation(of) != 0;
     row![
@@ -338,8 +352,8 @@ fn standard_column(column: Attribute<'_>) -> Vec<Datum> {
         places,
         has_collation.then_some(CATALOG),
         has_collation.then_some("C"),
- yes_or_no(!is_not_null),
- default,
- length
+        yes_or_no(!is_not_null),
+        default,
+        length
     ]
 }

@@ -123,7 +123,8 @@ impl<'f> Objects<'f> {
         let Some(table) = self.tables.get(&oid) else { return Vec::new() };
         let rules = self.rules(oid).map_or(&[][..], |own| &own.columns[..]);
         let attribute = |(at, (name, kind)): (usize, (&'f str, Type))| {
-            let (is_not_null, default) = rules.get(at).map_or((false, None), |own| (own.0, own.1.as_deref()));
+            let (is_not_null, default) =
+                rules.get(at).map_or((false, None), |own| (own.0, own.1.as_deref()));
             Attribute { position: at + 1, name, kind, is_not_null, default }
         };
         if let Some(relation) = table.system {

@@ -13,6 +13,8 @@ pub(crate) const VERSION: u8 = 1;
 const DEPTH_MAX: usize = 64;
 /// Longest text, because an exponent makes many digits of a few bytes.
 const BYTES_MAX: usize = 16 << 20;
+/// Zero is a number with any exponent, and would get that many places.
+const EXPONENT_MIN: i16 = -400;
 
 /// Sorts members by the length and the bytes of their names, keeps the last of each name, and spells spaces, strings and
 /// numbers as PostgreSQL does.
@@ -69,7 +71,8 @@ fn write_string(text: &str, out: &mut Vec<u8>) -> Result<()> {
 fn write_number(json: &str, number: &Exact, out: &mut Vec<u8>) -> Result<()> {
     let (mantissa, exponent) = json.split_once(['e', 'E']).unwrap_or((json, "0"));
     let places = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i64);
-    let exponent: i16 = exponent.parse().map_err(|_| Fault::Range)?;
+    let exponent =
+        exponent.parse::<i16>().ok().filter(|own| *own >= EXPONENT_MIN).ok_or(Fault::Range)?;
     let scale = u16::try_from((places - i64::from(exponent)).max(0)).map_err(|_| Fault::Range)?;
     with_digits(number, |digits| digits.write(scale, out));
     Ok(())

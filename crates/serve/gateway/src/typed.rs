@@ -107,15 +107,11 @@ impl Gateway {
 }
 
 impl TypedPage {
-/// A page that is not the last.
-pub fn of(rows: Vec<Vec<Value>>) -> Self {
-    let values = rows.iter().flatten().map(|value| size_of::<Value>() + value.heap_bytes());
-    Self {
-        bytes: size_of_val(&rows[..]) + values.sum::<usize>(),
-        rows,
-        ..Self::default()
+    /// A page that is not the last.
+    pub fn of(rows: Vec<Vec<Value>>) -> Self {
+        let values = rows.iter().flatten().map(|value| size_of::<Value>() + value.heap_bytes());
+        Self { bytes: size_of_val(&rows[..]) + values.sum::<usize>(), rows, ..Self::default() }
     }
-}
 }
 
 async fn send_pages(

@@ -61,7 +61,10 @@ impl End {
                 SqlState::PROTOCOL_VIOLATION,
                 "the login or the rest of a message did not arrive in time",
             ),
-            Self::Abandoned => (SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, "a transaction with writes was idle for too long, and is rolled back"),
+            Self::Abandoned => (
+                SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+                "a transaction with writes was idle for too long, and is rolled back",
+            ),
             Self::Memory => {
                 (SqlState::OUT_OF_MEMORY, "this node has no memory for the message: try again")
             }

@@ -7,8 +7,8 @@ use isotherm_memory::BufferAccount;
 use isotherm_net::{Buffered, Connection, READ_BYTES, is_secured};
 use isotherm_pgtypes::{ErrorField, PgError, SqlState};
 use pgwire::messages::copy::CopyData;
-use pgwire::messages::{Message, PgWireFrontendMessage};
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
+use pgwire::messages::{Message, PgWireFrontendMessage};
 use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -95,7 +95,10 @@ impl Socket {
 
     pub fn send_error(&mut self, error: &PgError) {
         let mut fields = fields("ERROR", error);
-        if STALE_STATEMENT.split_once(':').is_some_and(|(words, _)| error.message.starts_with(words)) {
+        if STALE_STATEMENT
+            .split_once(':')
+            .is_some_and(|(words, _)| error.message.starts_with(words))
+        {
             // JDBC and asyncpg prepare a statement again if this function of PostgreSQL has refused it.
             fields.push((b'R', "RevalidateCachedQuery".into()));
         }
@@ -103,7 +106,8 @@ impl Socket {
     }
 
     pub fn send_notice(&mut self, notice: &PgError) {
-        let severity = if notice.state == SqlState::SUCCESSFUL_COMPLETION { "NOTICE" } else { "WARNING" };
+        let severity =
+            if notice.state == SqlState::SUCCESSFUL_COMPLETION { "NOTICE" } else { "WARNING" };
         self.send(&NoticeResponse::new(fields(severity, notice)));
     }
 
@@ -179,7 +183,10 @@ impl Socket {
     /// Whether Sync follows. Drivers send it at once, but the network may have divided their messages.
     pub async fn is_sync_next(&mut self) -> Result<bool, End> {
         let mut waited = Duration::ZERO;
-        while self.buffers.input_bytes() < HEADER_BYTES && !self.buffers.is_input_closed && waited < SYNC_TIMEOUT {
+        while self.buffers.input_bytes() < HEADER_BYTES
+            && !self.buffers.is_input_closed
+            && waited < SYNC_TIMEOUT
+        {
             waited += self.transfer(READ_BYTES, SYNC_TIMEOUT - waited).await?;
         }
         let input = self.buffers.peek(self.buffers.input_bytes().min(LOOKAHEAD_BYTES));

@@ -160,7 +160,10 @@ impl Binder {
         }
         match Relation::find(schema, name) {
             Some(relation) => {
-                let content = CONTENTS.iter().chain(constraints::CONTENTS).find(|content| content.relation == name);
+                let content = CONTENTS
+                    .iter()
+                    .chain(constraints::CONTENTS)
+                    .find(|content| content.relation == name);
                 self.relation(content.unwrap_or(&EMPTY), &relation.columns)
             }
             None if schema.map_or(name.starts_with("pg_"), is_system_schema) => {

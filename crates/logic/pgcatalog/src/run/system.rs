@@ -93,13 +93,14 @@ impl Machine<'_> {
             // The catalog has expressions as their text.
             "pg_get_expr" => args[0].clone(),
             "pg_get_constraintdef" => {
-                let definition = objects.constraint(args[0].oid()).map(|(table, own)| match &own.condition {
-                    Some(condition) => format!("CHECK ({condition})"),
-                    None => {
-                        let names = column_names(objects, table, own).into_iter().map(quote);
-                        format!("PRIMARY KEY ({})", Vec::from_iter(names).join(", "))
-                    }
-                });
+                let definition =
+                    objects.constraint(args[0].oid()).map(|(table, own)| match &own.condition {
+                        Some(condition) => format!("CHECK ({condition})"),
+                        None => {
+                            let names = column_names(objects, table, own).into_iter().map(quote);
+                            format!("PRIMARY KEY ({})", Vec::from_iter(names).join(", "))
+                        }
+                    });
                 definition.cell()
             }
             // PostgreSQL also returns null for an OID that is no such object.
@@ -168,7 +169,9 @@ impl Machine<'_> {
             None => None,
         };
         let is_granted = |right: &str| match right.trim() {
-            "insert" | "update" | "delete" => table.is_some_and(|oid| self.objects.is_writable(oid)),
+            "insert" | "update" | "delete" => {
+                table.is_some_and(|oid| self.objects.is_writable(oid))
+            }
             other => matches!(other, "select" | "usage" | "connect" | "member"),
         };
         Ok(is_known.then(|| rights.split(',').any(is_granted)))

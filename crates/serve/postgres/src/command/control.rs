@@ -35,9 +35,9 @@ pub(crate) enum Control {
     SetTransaction(Modes),
     /// `SET SESSION CHARACTERISTICS`.
     SetDefaults {
- modes: Modes,
- is_local: bool,
- },
+        modes: Modes,
+        is_local: bool,
+    },
     /// One setting or all.
     Reset(Option<String>),
     /// A command about something that no connection has here, such as temporary tables. It only returns its tag.

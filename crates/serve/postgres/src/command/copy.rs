@@ -93,7 +93,8 @@ impl Options {
             }
             tokens.require(")")?;
         } else {
-            while self.plain.len() < OPTIONS_MAX && !tokens.is_at_end() && !tokens.ahead.is("where") {
+            while self.plain.len() < OPTIONS_MAX && !tokens.is_at_end() && !tokens.ahead.is("where")
+            {
                 self.read_one(tokens, false)?;
             }
         }
@@ -112,7 +113,8 @@ impl Options {
             self.plain.push(if is_enclosed { option(tokens)? } else { old_option(tokens)? });
             return Ok(());
         };
-        let list = if phrase == phrases[0] { &mut self.force_null } else { &mut self.force_not_null };
+        let list =
+            if phrase == phrases[0] { &mut self.force_null } else { &mut self.force_not_null };
         list.extend(names(tokens, ",")?.1);
         if is_enclosed { tokens.require(")") } else { Ok(()) }
     }

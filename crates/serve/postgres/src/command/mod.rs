@@ -14,8 +14,8 @@ mod tokens;
 
 pub(crate) use control::{Control, Modes};
 pub(crate) use copy::CopyFrom;
-use isotherm_gateway::StatementKind;
 use copy::Copying;
+use isotherm_gateway::StatementKind;
 use isotherm_pgtypes::{CopyOptions, PgError, SqlState};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use tokens::{TokenKind, Tokens};
@@ -97,9 +97,9 @@ impl Command {
         let command = match verb.as_str() {
             "show" if !tokens.ahead.is("tables") => Self::Show(control::setting_or_all(tokens)?),
             "copy" => match copy::parse(tokens)? {
- Copying::To(query, options) => Self::Copy { query, options },
- Copying::From(copy) => Self::CopyFrom(copy),
- },
+                Copying::To(query, options) => Self::Copy { query, options },
+                Copying::From(copy) => Self::CopyFrom(copy),
+            },
             "declare" => return declare(tokens),
             "fetch" | "move" => {
                 let count = if tokens.is_at_last() { Some(1) } else { row_count(tokens)? };

@@ -59,10 +59,16 @@ fn inner_write<'a>(first: Token<'a>, mut tokens: Tokens<'a>) -> Option<PgError> 
         if depth == 0 && !last.is_any(&[".", "as"]) {
             is_before_verb &= !token.is_any(&["select", "values", "table"]);
             if token.is("into") && first.is_any(&["select", "with", "explain"]) {
-                return Some(unsupported("SELECT INTO", "use CREATE TABLE, and then INSERT with SELECT"));
+                return Some(unsupported(
+                    "SELECT INTO",
+                    "use CREATE TABLE, and then INSERT with SELECT",
+                ));
             }
             if token.is("for") && tokens.ahead.is_any(&["update", "share", "no", "key"]) {
-                return Some(unsupported("SELECT FOR UPDATE or FOR SHARE", "leave it out, because COMMIT checks each row that was read by its whole primary key"));
+                return Some(unsupported(
+                    "SELECT FOR UPDATE or FOR SHARE",
+                    "leave it out, because COMMIT checks each row that was read by its whole primary key",
+                ));
             }
         }
         depth += i32::from(token.is("(")) - i32::from(token.is(")"));

@@ -36,8 +36,10 @@ pub(super) async fn describe(
 
 impl Session {
     fn facts(&self, tables: BTreeMap<String, (Vec<Column>, TableRules)>) -> Facts {
- let split = |(name, (columns, rules)): (String, (Vec<Column>, TableRules))| ((name.clone(), columns), (name, rules));
- let (tables, rules) = tables.into_iter().map(split).unzip();
+        let split = |(name, (columns, rules)): (String, (Vec<Column>, TableRules))| {
+            ((name.clone(), columns), (name, rules))
+        };
+        let (tables, rules) = tables.into_iter().map(split).unzip();
         let clock = || {
             Timestamp::from_physical_ms(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
         };
@@ -64,7 +66,8 @@ impl Session {
         let facts = self.facts(gateway.declared_tables(&self.login.namespace, sender).await?);
         let bytes = facts.tables.values().flatten().map(|own| size_of::<Column>() + own.name.len());
         let mut facts_memory = gateway.read_memory();
-        facts_memory.grow_to(bytes.chain(facts.rules.values().map(TableRules::size_bytes)).sum())?;
+        facts_memory
+            .grow_to(bytes.chain(facts.rules.values().map(TableRules::size_bytes)).sum())?;
         // The rest of the pool stays for the reads of other clients.
         let bytes_max = gateway.memory_plan().bytes(Pool::Reads) / 2;
         // The interpreter stops when a cancel has dropped this future.

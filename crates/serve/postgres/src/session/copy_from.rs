@@ -37,7 +37,8 @@ impl Session {
     ) -> Result<Written, Halt> {
         let (options, idle_limit) = (self.write_options(self.block.is_none()), self.idle_limit());
         let beginning = self.gateway.begin_copy(table, columns, &options, &self.login.sender);
-        let mut sink = interrupts.around(write_while_connected(socket, Box::pin(beginning))).await?;
+        let mut sink =
+            interrupts.around(write_while_connected(socket, Box::pin(beginning))).await?;
         let mut reader =
             CopyReader::new(table, sink.columns(), layout.clone(), self.state.zone().clone())?;
         let (code, width) = (layout.format().code(), sink.columns().len());

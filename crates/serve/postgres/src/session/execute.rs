@@ -261,7 +261,11 @@ impl Session {
         })
     }
 
-    fn change_state(&mut self, command: &Command, socket: &mut Socket) -> Result<&'static str, PgError> {
+    fn change_state(
+        &mut self,
+        command: &Command,
+        socket: &mut Socket,
+    ) -> Result<&'static str, PgError> {
         Ok(match command {
             Command::Close(Some(name)) => {
                 self.portals.portal(name)?;

@@ -105,8 +105,8 @@ impl Session {
         Ok(match &statement.command {
             Command::Query(_) => Some(statement.description.columns.clone()),
             Command::Write(_) => {
- Some(statement.description.columns.clone()).filter(|columns| !columns.is_empty())
- }
+                Some(statement.description.columns.clone()).filter(|columns| !columns.is_empty())
+            }
             Command::Show(name) => Some(self.show(name.as_deref())?.columns),
             Command::Fetch { name, is_move: false, .. } => {
                 self.portals.open.get(name).and_then(|cursor| cursor.columns.clone())

@@ -57,7 +57,10 @@ impl Session {
 
     /// Whether closing the connection would fail no transaction and no cursor.
     pub fn is_idle(&self) -> bool {
-        !self.is_in_block() && self.block.is_none() && self.portals.open.is_empty() && self.cancel.is_none()
+        !self.is_in_block()
+            && self.block.is_none()
+            && self.portals.open.is_empty()
+            && self.cancel.is_none()
     }
 
     pub(super) fn is_in_block(&self) -> bool {

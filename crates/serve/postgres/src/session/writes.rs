@@ -62,7 +62,11 @@ impl Session {
                 }
                 &simple
             }
-            _ => return Err(SqlState::INTERNAL_ERROR.error("a command was taken for a write").into()),
+            _ => {
+                return Err(SqlState::INTERNAL_ERROR
+                    .error("a command was taken for a write")
+                    .into());
+            }
         };
         let block = self.block.as_mut();
         let writing = Box::pin(gateway.execute_write(prepared, values, &options, block, sender));
@@ -71,7 +75,9 @@ impl Session {
 
     /// Says what stays of a statement that has failed.
     fn with_progress(&self, mut error: PgError) -> PgError {
-        if let Some(note) = self.progress.note().filter(|note| !error.message.contains(note.as_str())) {
+        if let Some(note) =
+            self.progress.note().filter(|note| !error.message.contains(note.as_str()))
+        {
             error.message = format!("{}; {note}", error.message);
         }
         error

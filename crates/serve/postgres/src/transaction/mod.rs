@@ -148,7 +148,7 @@ impl State {
                     )));
                 }
                 let (values, is_read_only) = (self.values.clone(), self.is_read_only);
-self.savepoints.push(Savepoint { name: name.clone(), values, is_read_only });
+                self.savepoints.push(Savepoint { name: name.clone(), values, is_read_only });
                 "SAVEPOINT"
             }
             Control::Release(name) => {
@@ -365,7 +365,8 @@ self.savepoints.push(Savepoint { name: name.clone(), values, is_read_only });
 
     /// Keeps only the first `count` savepoints.
     fn release(&mut self, count: usize) {
-        self.is_read_only = self.savepoints.get(count).map_or(self.is_read_only, |own| own.is_read_only);
+        self.is_read_only =
+            self.savepoints.get(count).map_or(self.is_read_only, |own| own.is_read_only);
         self.savepoints.truncate(count);
     }
 
@@ -400,7 +401,9 @@ self.savepoints.push(Savepoint { name: name.clone(), values, is_read_only });
     /// Returns to the settings of the last savepoint, or of the start of the transaction.
     fn undo(&mut self) {
         match self.savepoints.last() {
-            Some(saved) => (self.values, self.is_read_only) = (saved.values.clone(), saved.is_read_only),
+            Some(saved) => {
+                (self.values, self.is_read_only) = (saved.values.clone(), saved.is_read_only)
+            }
             None => self.values = Values::of(&self.committed),
         }
     }
