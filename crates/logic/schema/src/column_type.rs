@@ -67,6 +67,10 @@ pub(crate) fn characters(text: &[u8]) -> usize {
 }
 
 impl ColumnType {
+    /// All types, for a message.
+    pub const NAMES: &str = "text, varchar(n), smallint, integer, bigint, numeric, numeric(p,s), double precision, boolean, \
+        date, timestamp, timestamptz, uuid, json or jsonb";
+
     /// The name of the type, without its length or precision.
     pub fn name(self) -> &'static str {
         match self {
@@ -296,11 +300,8 @@ impl FromStr for ColumnType {
         let numbers: Option<Vec<u16>> =
             numbers.split_terminator(',').map(|own| own.trim().parse().ok()).collect();
         let kind = Scalar::of_name(name).zip(numbers);
-        kind.and_then(|(scalar, numbers)| Self::of_scalar(scalar, &numbers)).ok_or_else(|| {
-            "one of the types text, varchar(n), smallint, integer, bigint, numeric, numeric(p,s), double precision, \
-             boolean, date, timestamp, timestamptz, uuid, json or jsonb"
-                .to_owned()
-        })
+        kind.and_then(|(scalar, numbers)| Self::of_scalar(scalar, &numbers))
+            .ok_or_else(|| format!("one of the types {}", Self::NAMES))
     }
 }
 

@@ -13,6 +13,7 @@ mod bind;
 mod checks;
 mod clock;
 mod condition;
+pub mod ddl;
 mod declared;
 pub mod depth;
 mod diagnostics;

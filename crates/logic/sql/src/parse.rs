@@ -40,13 +40,32 @@ pub(crate) fn parse(
     is_postgres: bool,
     checkpoint: Checkpoint,
 ) -> Result<(Parsed, usize)> {
+    check_length(text)?;
+    parse_as(text, parameters, (is_postgres, false), checkpoint)
+}
+
+pub(crate) fn check_length(text: &str) -> Result<()> {
     if text.len() > SQL_BYTES_MAX {
         return refuse_as(
             SqlState::PROGRAM_LIMIT_EXCEEDED,
             format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"),
         );
     }
-    parse_as(text, parameters, (is_postgres, false), checkpoint)
+    Ok(())
+}
+
+/// The tokens of a statement as the parser gets them.
+pub(crate) fn tokens(dialect: &BoundedDialect, text: &str) -> Result<Vec<TokenWithSpan>> {
+    let mut tokens = Tokenizer::new(dialect, text)
+        .tokenize_with_location()
+        .map_err(|error| syntax_error(text, error.into()))?;
+    if tokens.iter().any(hides_a_line) {
+        return refuse(
+            "a -- comment ends with a lone carriage return: end its line with a line feed",
+        );
+    }
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    if dialect.is_postgres { respell(tokens) } else { Ok(tokens) }
 }
 
 /// Parses a statement that may write, whose length the caller has checked. Also counts its parameters.
@@ -68,18 +87,7 @@ fn parse_as(
         true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),
     };
-    let mut tokens = Tokenizer::new(&dialect, text)
-        .tokenize_with_location()
-        .map_err(|error| syntax(error.into()))?;
-    if tokens.iter().any(hides_a_line) {
-        return refuse(
-            "a -- comment ends with a lone carriage return: end its line with a line feed",
-        );
-    }
-    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
-    if is_postgres {
-        tokens = respell(tokens)?;
-    }
+    let mut tokens = tokens(&dialect, text)?;
     admit_hexadecimal(&mut tokens);
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
@@ -174,7 +182,7 @@ pub(crate) fn parameter(name: &str) -> Result<usize> {
     })
 }
 
-fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<usize> {
+pub(crate) fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<usize> {
     if tokens.len() > TOKENS_MAX {
         return refuse_as(
             SqlState::PROGRAM_LIMIT_EXCEEDED,
@@ -241,7 +249,7 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<u
 }
 
 /// Shows the place of an error. The parser names it only within its message, and not at the end of the text.
-fn syntax_error(text: &str, error: ParserError) -> SqlError {
+pub(crate) fn syntax_error(text: &str, error: ParserError) -> SqlError {
     let (ParserError::TokenizerError(message) | ParserError::ParserError(message)) = error else {
         return SqlError::new(TOO_DEEP.to_owned());
     };

@@ -13,6 +13,8 @@ const OF_SESSION: &str =
     "user current_user session_user current_role current_catalog current_schema";
 /// The accepted collations, which all order text by its bytes.
 const COLLATIONS: &str = "C POSIX default ucs_basic";
+/// After these words, `TABLE` does not begin a query.
+const BEFORE_DECLARATION: &str = "alter create drop temp temporary truncate unlogged";
 const EXPLAIN_OPTIONS: &str = "analyze buffers costs format settings summary timing verbose wal";
 
 fn is_among(list: &str, word: &str) -> bool {
@@ -84,7 +86,9 @@ fn replace(before: &Token, next: [&Token; 4]) -> Result<(usize, Vec<Token>)> {
         _ if *before == Token::Period => as_name(),
         _ if is_qualified(0) && (is_type || is_operand(next[3])) => (2, Vec::new()),
         _ if is_type => (1, vec![next[0].clone()]),
-        ["table", ..] => (1, vec![word("select"), Token::Mul, word("from")]),
+        ["table", ..] if !is_among(BEFORE_DECLARATION, bare(before)) => {
+            (1, vec![word("select"), Token::Mul, word("from")])
+        }
         ["only", ..] if matches!(bare(before), "from" | "join") || *before == Token::Comma => {
             (1, Vec::new())
         }

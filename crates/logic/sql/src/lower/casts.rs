@@ -65,7 +65,7 @@ impl Lowering {
         self.written_cast(id, target).map(|id| self.quietly(id))
     }
 
-    pub(super) fn written_cast(&mut self, mut id: NodeId, target: &DataType) -> Result<NodeId> {
+    pub fn written_cast(&mut self, mut id: NodeId, target: &DataType) -> Result<NodeId> {
         if !self.is_postgres() {
             return self.cast(id, target);
         }
