@@ -95,7 +95,7 @@ impl ColumnType {
     pub fn of_scalar(scalar: Scalar, numbers: &[u16]) -> Option<Self> {
         Some(match (scalar, numbers) {
             (Scalar::Text, []) => Self::Text,
-            (Scalar::Varchar, [] | [1..]) => Self::Varchar(numbers.first().copied()),
+            (Scalar::Varchar, [] | [1..=u16::MAX]) => Self::Varchar(numbers.first().copied()),
             (Scalar::Int2, []) => Self::Smallint,
             (Scalar::Int4, []) => Self::Integer,
             (Scalar::Int8, []) => Self::Bigint,
