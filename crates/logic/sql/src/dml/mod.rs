@@ -6,11 +6,15 @@
 //! 3. The caller reads the stored row of each candidate, and the plan says what [becomes of it](WritePlan::effect).
 
 mod effects;
+#[cfg(test)]
+mod fuzz_tests;
 mod pieces;
 mod plan;
 mod planning;
 mod row_program;
 mod scope;
+#[cfg(test)]
+mod tests;
 mod text;
 
 pub use effects::{Candidate, Effect, Found};
