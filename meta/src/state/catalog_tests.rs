@@ -5,8 +5,8 @@ use super::tests::bootstrapped;
 use super::{Catalog, CatalogCommand, Command, Kind, MetaState, Reply, StoredGrant};
 use isotherm_types::ClusterVersion;
 use isotherm_types::limits::{
-    CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX, INDEXES_MAX, PROTECTIONS_MAX,
-    TABLE_BYTES_MAX, TABLES_MAX,
+    ALL_TABLES_BYTES_MAX, CATALOG_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX, INDEXES_MAX,
+    PROTECTIONS_MAX, TABLE_BYTES_MAX, TABLES_MAX,
 };
 use std::collections::BTreeMap;
 
@@ -165,9 +165,12 @@ fn catalog_that_is_full_of_users_still_takes_revocations_indexes_and_backups() {
         }
     }
     for n in 0..=TABLES_MAX {
-        let declared = catalog.apply(setting(&format!("table.t{n}"), &"x".repeat(TABLE_BYTES_MAX)));
+        let declared = catalog
+            .apply(setting(&format!("table.t{n}"), &"x".repeat(ALL_TABLES_BYTES_MAX / TABLES_MAX)));
         assert_eq!(declared.is_ok(), n < TABLES_MAX);
     }
+    let larger = catalog.apply(setting("table.t0", &"x".repeat(TABLE_BYTES_MAX)));
+    assert!(larger.unwrap_err().contains("used up"));
     catalog.apply(setting("protected.1", &PROTECTION.replace("2027", "2028"))).unwrap();
     assert!(state.to_snapshot().len() < CATALOG_BYTES_MAX);
 }

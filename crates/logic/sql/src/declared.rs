@@ -5,11 +5,11 @@ use crate::error::{SqlError, excerpt};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds::{self, scalar_of};
 use isotherm_pgtypes::{Column, Scalar, SqlState};
-use isotherm_plan::batch::{Cell, Field};
+use isotherm_plan::batch::{Cell, Extractor, Field, Places};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
 use isotherm_schema::{ColumnType, Table, nested_path};
-use isotherm_types::{Key, KeyRange};
+use isotherm_types::{Key, KeyRange, ValueKind};
 
 /// The columns of a declared table in PostgreSQL's catalog.
 pub fn declared_columns(table: &Table) -> Vec<Column> {
@@ -134,6 +134,22 @@ impl Graph {
         let is_declared =
             self.declared.get(&table)?.contains_key(&Field::Path(vec![first.clone()], *records));
         is_declared.then(|| Field::Path([&path[..], rest].concat(), *records))
+    }
+
+    /// If `field` is a column that was added with a default, or a path into one: that column, and the cell that the field has
+    /// in the rows that lack the column.
+    pub fn missing_cell(&self, table: SourceId, field: &Field) -> Option<(Field, Cell<'_>)> {
+        let Field::Path(steps, records) = field else { return None };
+        let (first, rest) = steps.split_first().filter(|_| !self.missing.is_empty())?;
+        let column = Field::Path(vec![first.clone()], *records);
+        let text = self.missing.get(&(table, column.clone()))?;
+        if rest.is_empty() {
+            return Some((column, Cell::Plain(text)));
+        }
+        let (mut extractor, mut places) = (Extractor::default(), Places::default());
+        let slot = extractor.add(rest, *records);
+        extractor.find(text, ValueKind::String, &mut places);
+        Some((column, extractor.cell(slot, text, ValueKind::String, &places)))
     }
 
     /// The type in which a field is read; `None` if each value keeps its own.

@@ -179,26 +179,42 @@ impl<'g> Emitter<'g> {
         Some(column)
     }
 
-    /// Emits a stored field whose declared name contains dots. Where a row has no field of exactly that name, the name is
-    /// read as a path.
-    fn flat_or_nested(&mut self, id: NodeId, wants_spelling: bool) -> Option<Expr> {
+    /// Emits a stored field that has another source in the rows that lack it. That is the default with which its column was
+    /// added, or the path that a declared name with dots spells.
+    fn with_fallback(&mut self, id: NodeId, wants_spelling: bool) -> Option<Expr> {
         let (graph, is_stored) =
             (self.graph, self.keys.is_none() && !self.places.contains_key(&id));
-        let (Node::Field(table, flat), true) = (graph.node(id), is_stored) else { return None };
-        let [flat, nested] = [flat.clone(), graph.nested_field(*table, flat)?].map(|field| {
+        let (Node::Field(table, own), true) = (graph.node(id), is_stored) else { return None };
+        let missing = graph.missing_cell(*table, own);
+        let nested = if missing.is_some() { None } else { Some(graph.nested_field(*table, own)?) };
+        let conversion = graph.conversion_of(id).filter(|_| !wants_spelling);
+        let is_text = wants_spelling || graph.stored_type(id).is_some();
+        let mut read = |field: Field| {
             let column = self.field(field, None);
             self.converted.extend(graph.conversion_of(id).map(|_| (*table, column)));
             let cells = self.cells(column, id);
-            let value = match graph.conversion_of(id) {
-                _ if wants_spelling => Expr::Spelling(column),
+            let value = match conversion {
                 Some(op) => Expr::Call(op, vec![cells]),
-                None if graph.stored_type(id).is_some() => Expr::Spelling(column),
+                None if is_text => Expr::Spelling(column),
                 None => Expr::Column(column),
             };
             (cells, self.program.push(value))
-        });
-        let lacks_flat = self.program.push(Expr::Call(Op::IsNull, vec![flat.0]));
-        Some(Expr::Call(Op::Case, vec![lacks_flat, nested.1, flat.1]))
+        };
+        let ((cells, value), nested) = (read(own.clone()), nested.map(read));
+        let (lacks, fallback) = match missing {
+            Some((column, cell)) => {
+                let constant = match conversion {
+                    Some(op) => op.apply(&[cell.value()]),
+                    None if cell.is_empty_text() => Value::text(""),
+                    None if is_text => cell.spelling(),
+                    None => cell.value(),
+                };
+                let lacks = Expr::IsMissing(self.field(column, None));
+                (lacks, self.program.push(Expr::Constant(constant)))
+            }
+            None => (Expr::Call(Op::IsNull, vec![cells]), nested?.1),
+        };
+        Some(Expr::Call(Op::Case, vec![self.program.push(lacks), fallback, value]))
     }
 
     fn cells(&mut self, column: usize, field: NodeId) -> ExprId {
@@ -239,7 +255,7 @@ impl<'g> Emitter<'g> {
                 Some(Scalar::Numeric) => op.comparison().is_none(),
                 _ => true,
             };
-            if let Some(either) = self.flat_or_nested(*id, op == Op::IsNull) {
+            if let Some(either) = self.with_fallback(*id, op == Op::IsNull) {
                 let either = self.program.push(either);
                 self.labels.extend(self.graph.labels.get(id).map(|label| (either, label.clone())));
                 all.push(either);
@@ -274,8 +290,8 @@ impl<'g> Emitter<'g> {
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
             (Node::Parameter(_), _) => Expr::Constant(Value::Null),
-            (Node::Field(..), _) if let Some(either) = self.flat_or_nested(id, false) => either,
-            (Node::Spelling(field), _) if let Some(either) = self.flat_or_nested(*field, true) => {
+            (Node::Field(..), _) if let Some(either) = self.with_fallback(id, false) => either,
+            (Node::Spelling(field), _) if let Some(either) = self.with_fallback(*field, true) => {
                 either
             }
             (Node::Field(..), _) if let Some(column) = self.typed_field(id) => {

@@ -52,6 +52,8 @@ pub(crate) struct Graph {
     pub typing: Option<Typing>,
     /// The types of the fields of declared tables.
     pub declared: HashMap<SourceId, HashMap<Field, ColumnType>>,
+    /// The text that a field of a declared table stands for in the rows that lack it.
+    pub missing: HashMap<(SourceId, Field), Vec<u8>>,
     traits: Vec<Traits>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,

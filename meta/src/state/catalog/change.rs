@@ -4,8 +4,8 @@ use super::entries::{Catalog, counted_bytes};
 use super::entry::{Entry, Kind, StoredGrant};
 use isotherm_net::{Right, User};
 use isotherm_types::limits::{
-    CATALOG_USERS_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX, INDEXES_MAX, PROTECTIONS_MAX,
-    TABLES_MAX,
+    ALL_TABLES_BYTES_MAX, CATALOG_USERS_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX,
+    INDEXES_MAX, PROTECTIONS_MAX, TABLES_MAX,
 };
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +51,9 @@ impl Catalog {
                 }
                 if let Some(entry) = &entry {
                     self.check(&name, entry)?;
+                    if let Entry::Table { declaration } = entry {
+                        self.check_tables_size(&[(name.clone(), declaration.clone())])?;
+                    }
                 } else if let Some(user) = name.strip_prefix(User::SETTING)
                     && !self.tokens_of(user).is_empty()
                 {
@@ -76,6 +79,7 @@ impl Catalog {
                 if expected != self.tables_digest() {
                     return Err(CatalogCommand::TABLES_CHANGED.to_owned());
                 }
+                self.check_tables_size(&tables)?;
                 let entry = |(name, text): (String, String)| {
                     let entry = Entry::parse(&name, &text);
                     (name, entry)
@@ -124,6 +128,18 @@ impl Catalog {
             )),
             _ => self.check_size(name, entry),
         }
+    }
+
+    /// Refuses `changes` of declarations after which all of them would be too large for the catalog.
+    fn check_tables_size(&self, changes: &[(String, String)]) -> Result<(), String> {
+        let is_kept = |(name, _): &(String, String)| changes.iter().all(|own| own.0 != *name);
+        let kept: usize = self.texts(Kind::Table).filter(is_kept).map(|own| own.1.len()).sum();
+        if kept + changes.iter().map(|own| own.1.len()).sum::<usize>() > ALL_TABLES_BYTES_MAX {
+            return Err(format!(
+                "the {ALL_TABLES_BYTES_MAX} bytes for the declarations of all tables are used up: drop one first"
+            ));
+        }
+        Ok(())
     }
 
     fn check_size(&self, name: &str, entry: &Entry) -> Result<(), String> {

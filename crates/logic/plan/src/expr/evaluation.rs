@@ -418,6 +418,10 @@ impl<'a> Evaluation<'a> {
             (Expr::Spelling(column), Input::Batch(batch)) => {
                 Vector::of_cells(&batch.columns[*column], rows, |cell| cell.spelling())
             }
+            (Expr::IsMissing(column), Input::Batch(batch)) => {
+                let is_missing = |cell: Cell<'_>| Value::Bool(cell == Cell::Missing);
+                Vector::of_cells(&batch.columns[*column], rows, is_missing)
+            }
             (Expr::Key { column, skipped }, Input::Batch(batch)) => {
                 let key = |cell: Cell<'_>| {
                     cell.bytes()

@@ -47,6 +47,9 @@ pub enum Expr {
     },
     /// The rules for all conversions between zones in its program. It has no value.
     Zones(Zones),
+    /// Whether a stored row lacks the field of this column, unlike one that has null there. It needs no format of plans,
+    /// because only columns of cluster version 13 use it.
+    IsMissing(usize),
     /// Cannot be sent, and so stays the last variant.
     #[serde(skip)]
     External(External),
@@ -140,9 +143,10 @@ impl Program {
             match expr {
                 Expr::Constant(value) => Self::validate_value(value)?,
                 Expr::Joined { .. } | Expr::Zones(_) | Expr::External(_) => {}
-                Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
-                    require(*column < columns, "an unknown column")?
-                }
+                Expr::Column(column)
+                | Expr::Spelling(column)
+                | Expr::IsMissing(column)
+                | Expr::Key { column, .. } => require(*column < columns, "an unknown column")?,
                 Expr::In(op, argument, _) => {
                     require(
                         op.comparison() == Some(Comparison::Equal) && *argument < depths.len(),

@@ -42,6 +42,11 @@ pub(super) fn check_new_name<'c>(
     others: impl IntoIterator<Item = &'c Column>,
 ) -> Result<()> {
     Column::check_name(name).or_else(lacking)?;
+    if name.contains('.') {
+        return lacking(format!(
+            "the name \"{name}\" would be a path into JSON: write it without a point"
+        ));
+    }
     if name.eq_ignore_ascii_case("_written_at") {
         return lacking("every table has _written_at already: leave it out");
     }

@@ -39,6 +39,10 @@ impl Lowering {
         relation.columns = self.key_parts(source, table);
         for column in table.fields() {
             self.scan(source).described.insert(column.field());
+            let missing = column.missing.as_ref().and_then(|value| column.kind.spell(value));
+            self.graph
+                .missing
+                .extend(missing.map(|text| ((source, column.field()), text.to_vec())));
             let id = self.graph.add(Node::Field(source, column.field()));
             relation.columns.push((column.name.clone(), id));
         }
