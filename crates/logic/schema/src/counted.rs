@@ -178,8 +178,8 @@ impl Tables {
 
     /// Whether a key belongs to a counter that is being dropped, or to a bound that it no longer has.
     pub fn is_abandoned_group(&self, key: &[u8]) -> bool {
-        self.counter_of_key(key).is_some_and(|(_, counter)| {
-            counter.state != CounterState::Stale
+        self.counter_of_key(key).is_some_and(|(table, counter)| {
+            (counter.state != CounterState::Stale || is_dropping(table))
                 && !self.groupings_of_counter(&counter.name).any(|(_, own)| own.has_key(key))
                 && self.of_key(key).next().is_none()
         })

@@ -11,6 +11,7 @@
 mod authorize;
 mod contention;
 mod declarations;
+mod definitions;
 mod dml;
 mod error;
 mod execute;

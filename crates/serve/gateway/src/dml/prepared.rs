@@ -11,6 +11,7 @@ use crate::statement_text::{PACER_CHECKPOINT, off_thread};
 use futures::future::BoxFuture;
 use isotherm_pgtypes::{Datum, Description, PgError, SqlState, Type, Zone};
 use isotherm_schema::Tables;
+use isotherm_sql::ddl::Ddl;
 use isotherm_sql::dml::{Rights, StatementKind, WritePlan};
 use isotherm_sql::{Context, Postgres, Statement};
 use isotherm_transport::Principal;
@@ -201,7 +202,7 @@ impl Call<'_> {
     ) -> Result<Prepared, GatewayError> {
         if StatementKind::of(&sql) == StatementKind::Definition {
             let (memory, text) = (self.gateway.tree_memory(&sql, 0).await?, sql.clone());
-            let parsing = off_thread(move || Ok((super::statement::definition_tag(&text), memory)));
+            let parsing = off_thread(move || Ok((Ddl::parse(&text).map(|ddl| ddl.tag()), memory)));
             let work = Work::Definition(parsing.await?.0.map_err(GatewayError::Statement)?);
             let (size_bytes, description) = (sql.len(), Description::default());
             return Ok(Prepared { sql, description, size_bytes, work });

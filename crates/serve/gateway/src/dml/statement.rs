@@ -257,9 +257,7 @@ impl Call<'_> {
         block.iter().try_for_each(|block| block.admit_definition(sql, tag))?;
         drop(progress.begin_commit()?);
         progress.begin_definition();
-        let defining = async {
-            fail::<Vec<String>>(SqlState::FEATURE_NOT_SUPPORTED, format!("{zone:?} {namespace:?}"))
-        };
+        let defining = gateway.define(sql, zone.as_deref(), namespace, sender);
         let outcome = gateway.listed(sql, sender, defining).await;
         progress.end_definition(outcome.is_ok());
         let mut notices = outcome?;
@@ -299,8 +297,4 @@ impl Gateway {
             Bound { call, statement, values: &values, now }.run(block).await
         })
     }
-}
-
-pub(super) fn definition_tag(_sql: &str) -> Result<&'static str, PgError> {
-    Err(SqlState::FEATURE_NOT_SUPPORTED.error("declare tables with isotherm table create"))
 }

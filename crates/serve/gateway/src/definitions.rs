@@ -1,0 +1,266 @@
+//! Executes the statements that change declarations.
+//!
+//! A statement stores all its changes in one step, marked with the digest of its text. [`TableWriter::finish`] does the rest. If
+//! that is interrupted, the same text finds the mark and goes on.
+
+use crate::authorize::Authorized;
+use crate::error::GatewayError;
+use crate::execute::Gateway;
+use crate::request::{Access, UsesData};
+use crate::table_writes::time_of;
+use isotherm_client::{ClientError, ErrorKind};
+use isotherm_net::{AuditKind, Role};
+use isotherm_pgtypes::{PgError, SqlState, Zone};
+use isotherm_plan::value::Time;
+use isotherm_schema::{CounterState, Declaration, Table, TableState, Tables, statement_digest};
+use isotherm_sql::ddl::{Change, Ddl, DdlPlan};
+use isotherm_table_writer::{DefineError, Edits, TableWriter};
+use isotherm_transport::Principal;
+use isotherm_types::KeyRange;
+use std::ops::ControlFlow;
+
+/// Memory of the pages that a statement reads, and of the groups that a build keeps beside them.
+const PAGES_BYTES: usize = 2 << 20;
+const BUILD_BYTES: usize = 14 << 20;
+/// Most unfinished statements of others that one statement completes first.
+const PREDECESSORS_MAX: usize = 16;
+
+/// The rows that a statement reads or deletes.
+struct Defines(Vec<(Access, KeyRange)>);
+
+impl UsesData for Defines {
+    const ROLE: Role = Role::Admin;
+
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        self.0.clone()
+    }
+}
+
+/// What follows the first step of a statement.
+#[derive(Default)]
+struct Begun {
+    /// The digest of a statement that has to be finished before this one can be planned.
+    predecessor: Option<u64>,
+    has_changed: bool,
+    truncated: Vec<String>,
+    notices: Vec<String>,
+}
+
+fn has_work_of(tables: &Tables, statement: u64) -> bool {
+    tables.iter().any(|table| table.declaration().state.statement() == Some(statement))
+        || tables.counters().any(|(_, counter)| counter.statement == Some(statement))
+}
+
+/// The table as it is now, and what the statement does with its rows.
+fn subject(change: &Change) -> (&Table, Access) {
+    match change {
+        Change::Drop { table } | Change::Truncate { table } => (table, Access::Write),
+        Change::Create { table: old }
+        | Change::Alter { old, .. }
+        | Change::CreateCounter { old, .. }
+        | Change::AlterCounter { old, .. }
+        | Change::DropCounter { old, .. } => (old, Access::Read),
+    }
+}
+
+/// A check of rows whose result could take back a table or a column that the `change` relies on.
+fn unfinished_check(tables: &Tables, change: &Change) -> Option<u64> {
+    let mut names = vec![subject(change).0.name()];
+    match change {
+        Change::Drop { .. } => return None,
+        Change::CreateCounter { new, .. } | Change::AlterCounter { new, .. } => {
+            let counters = new.declaration().counters.iter();
+            names.extend(counters.flat_map(|own| own.bound_columns().map(|(table, _)| table)));
+        }
+        _ => {}
+    }
+    names.into_iter().find_map(|name| match tables.get(name)?.declaration().state {
+        TableState::Validating { statement, .. } => Some(statement),
+        _ => None,
+    })
+}
+
+/// Adds the declarations with which `change` begins to the `edits`.
+fn begin_change(
+    change: Change,
+    statement: u64,
+    edits: &mut Edits,
+    begun: &mut Begun,
+) -> Result<(), PgError> {
+    let validating = |before| TableState::Validating { statement, before };
+    let (name, declaration) = match change {
+        Change::Create { table } => (
+            table.name().to_owned(),
+            Declaration { state: validating(None), ..table.declaration().clone() },
+        ),
+        Change::Alter { old, new, validates } => {
+            let mut declaration = new.declaration().clone();
+            if validates {
+                // The counters can change meanwhile, and stay as they are then.
+                let before =
+                    Table::of(Declaration { counters: Vec::new(), ..old.declaration().clone() });
+                let before = before.map_err(|why| SqlState::INVALID_TABLE_DEFINITION.error(why))?;
+                declaration.state = validating(Some(before.to_string()));
+            }
+            edits.insert(old.name().to_owned(), None);
+            (new.name().to_owned(), declaration)
+        }
+        Change::Drop { table } => {
+            let state = TableState::Dropping { statement };
+            (table.name().to_owned(), Declaration { state, ..table.declaration().clone() })
+        }
+        Change::Truncate { table } => {
+            begun.truncated.push(table.name().to_owned());
+            return Ok(());
+        }
+        Change::CreateCounter { new, counter, .. } | Change::AlterCounter { new, counter, .. } => {
+            let mut declaration = new.declaration().clone();
+            for own in declaration.counters.iter_mut().filter(|own| own.name == counter) {
+                own.statement = (own.needs_build() || own.statement.is_some()).then_some(statement);
+            }
+            (new.name().to_owned(), declaration)
+        }
+        Change::DropCounter { old, counter, .. } => {
+            let earlier = edits.remove(old.name()).flatten();
+            let mut declaration = earlier.unwrap_or_else(|| old.declaration().clone());
+            for own in declaration.counters.iter_mut().filter(|own| own.name == counter) {
+                (own.state, own.statement) = (CounterState::Dropping, Some(statement));
+            }
+            (old.name().to_owned(), declaration)
+        }
+    };
+    edits.insert(name, Some(declaration));
+    Ok(())
+}
+
+/// Refuses to empty the table of a bound alone, which would stop all writes that the bound limits.
+fn check_truncated(tables: &Tables, names: &[String]) -> Result<(), PgError> {
+    for name in names {
+        let mut dependents = tables.counters_fed_by(name);
+        if let Some((_, counter)) =
+            dependents.find(|(table, _)| !names.iter().any(|own| own == table.name()))
+        {
+            return Err(SqlState::DEPENDENT_OBJECTS_STILL_EXIST.error(format!(
+                "cannot truncate table {name} because the counter {} takes a bound from it: use DELETE",
+                counter.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// A statement with all that its plan depends on.
+struct Definition<'a> {
+    ddl: Ddl,
+    digest: u64,
+    now: Time,
+    zone: Zone,
+    sender: &'a Principal,
+}
+
+impl Definition<'_> {
+    /// The first step by these `tables`, and what has to follow it.
+    fn begin(&self, tables: &Tables, begun: &mut Begun) -> Result<Edits, PgError> {
+        let (mut edits, taking_back) = (Edits::new(), TableWriter::taking_back(self.digest));
+        *begun = Begun::default();
+        begun.predecessor = has_work_of(tables, taking_back).then_some(taking_back);
+        begun.has_changed = has_work_of(tables, self.digest);
+        if begun.predecessor.is_some() || begun.has_changed {
+            return Ok(edits);
+        }
+        let DdlPlan { changes, notices } = self.ddl.plan(tables, self.now, &self.zone)?;
+        begun.predecessor = changes.iter().find_map(|change| unfinished_check(tables, change));
+        if begun.predecessor.is_some() {
+            return Ok(edits);
+        }
+        let used = changes
+            .iter()
+            .map(subject)
+            .map(|(table, access)| (access, KeyRange::prefix(&table.key().prefix())));
+        Authorized::new(Defines(used.collect()), self.sender)?;
+        for change in changes {
+            if !matches!(change, Change::Create { .. } | Change::Drop { .. }) {
+                tables.writable(subject(&change).0.name())?;
+            }
+            begin_change(change, self.digest, &mut edits, begun)?;
+        }
+        check_truncated(tables, &begun.truncated)?;
+        (begun.has_changed, begun.notices) = (!edits.is_empty(), notices);
+        Ok(edits)
+    }
+}
+
+fn failure(error: DefineError) -> GatewayError {
+    match error {
+        DefineError::Statement(error) => GatewayError::Statement(error),
+        DefineError::Failed(error) => GatewayError::Failed(error),
+    }
+}
+
+/// The same for a statement that has begun to take effect.
+fn interruption(error: DefineError) -> GatewayError {
+    let DefineError::Failed(error) = error else { return failure(error) };
+    let why = format!(
+        "the statement has begun, and is completed when you repeat it with the same text: {error}"
+    );
+    ClientError::new(ErrorKind::Indeterminate, why).into()
+}
+
+impl Gateway {
+    /// Executes `CREATE`, `ALTER`, `DROP` or `TRUNCATE` for an administrator, and returns the notices. Dropping the future leaves a
+    /// safe state, from which the same `text` goes on.
+    pub async fn define(
+        &self,
+        text: &str,
+        zone: Option<&str>,
+        namespace: &[u8],
+        sender: &Principal,
+    ) -> Result<Vec<String>, GatewayError> {
+        Authorized::precheck(&Defines(Vec::new()), sender)?;
+        if !namespace.is_empty() {
+            let why = "tables are declared for the whole cluster: send this statement without a namespace";
+            return Err(GatewayError::Statement(SqlState::FEATURE_NOT_SUPPORTED.error(why)));
+        }
+        // This fails before the cluster checks writes.
+        self.tables_for_writes().await?;
+        let at = self.client.timestamp().await?;
+        let definition = (|| {
+            let (ddl, zone) =
+                (Ddl::parse(text)?, zone.map(Zone::named).transpose()?.unwrap_or_default());
+            Ok(Definition { ddl, digest: statement_digest(text), now: time_of(at)?, zone, sender })
+        })();
+        let definition = definition.map_err(GatewayError::Statement)?;
+        sender.audit(AuditKind::Admin, &[("statement", text)]);
+        let builds = definition.ddl.tag().ends_with("COUNTER");
+        let _memory = self.try_reserve(if builds { BUILD_BYTES } else { PAGES_BYTES }, 0)?;
+        let (mut begun, mut notices) = (Begun::default(), Vec::new());
+        for _ in 0..PREDECESSORS_MAX {
+            let mut begin = |tables: &Tables| Ok(definition.begin(tables, &mut begun)?);
+            self.writer.change_catalog(&mut begin).await.map_err(failure)?;
+            let Some(predecessor) = begun.predecessor else {
+                self.finish_definition(definition.digest, &begun).await.map_err(interruption)?;
+                notices.append(&mut begun.notices);
+                return Ok(notices);
+            };
+            match self.writer.finish(predecessor).await {
+                Err(DefineError::Statement(error)) => {
+                    notices.push(format!("an unfinished statement has failed: {error}"))
+                }
+                other => other.map_err(failure)?,
+            }
+        }
+        Err(GatewayError::busy("other statements keep changing the table: try again"))
+    }
+
+    async fn finish_definition(&self, digest: u64, begun: &Begun) -> Result<(), DefineError> {
+        if begun.has_changed {
+            self.writer.finish(digest).await?;
+        }
+        for name in &begun.truncated {
+            self.writer
+                .delete_rows(name, &KeyRange::all(), &mut |_| ControlFlow::Continue(()))
+                .await?;
+        }
+        Ok(())
+    }
+}
