@@ -137,3 +137,51 @@ impl Service {
         Err(error)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::state::Catalog;
+
+    fn setting(name: &str, pattern: &str, is_strict: bool) -> (String, String) {
+        let table = Table::new(pattern.parse().unwrap(), Vec::new()).unwrap();
+        let mut declaration = table.declaration().clone();
+        declaration.is_strict = is_strict;
+        (format!("table.{name}"), Table::of(declaration).unwrap().to_string())
+    }
+
+    #[test]
+    fn new_table_must_not_share_keys_but_an_old_one_can_be_renamed() {
+        let declared =
+            BTreeMap::from([setting("a", "a/{id}", true), setting("view", "a/{x}", false)]);
+        let digest = Tables::of_settings(&declared).digest();
+        let check = |changes: &[(String, String)]| check_changes(declared.clone(), digest, changes);
+        assert!(check(&[setting("b", "b/{id}", true)]).is_ok());
+        assert!(check(&[setting("b", "a/{id}", true)]).unwrap_err().0.message.contains("table a"));
+        assert!(check(&[setting("b", "b/{id}", true), setting("c", "b/x{id}", true)]).is_err());
+        assert!(
+            check(&[("table.a".to_owned(), String::new()), setting("b", "a/{id}", true)]).is_ok()
+        );
+        assert!(check_changes(declared.clone(), digest ^ 1, &[]).unwrap_err().is_outdated());
+    }
+
+    #[test]
+    fn tables_change_together_and_only_from_the_expected_ones() {
+        let mut catalog = Catalog::default();
+        let change = |expected, names: [&str; 2]| CatalogCommand::SetTables {
+            expected,
+            tables: names.map(|name| setting(name, &format!("{name}/{{id}}"), true)).into(),
+        };
+        let empty = catalog.tables_digest();
+        catalog.apply(change(empty, ["a", "b"])).unwrap();
+        assert_eq!(
+            catalog.apply(change(empty, ["c", "d"])).unwrap_err(),
+            CatalogCommand::TABLES_CHANGED
+        );
+        let digest = catalog.tables_digest();
+        catalog.apply(CatalogCommand::set("user.u".into(), "isotherm:limited/u?", None)).unwrap();
+        catalog.apply(change(digest, ["c", "d"])).unwrap();
+        assert_eq!(catalog.of_kind(Kind::Table).count(), 4);
+    }
+}

@@ -1,5 +1,6 @@
 //! The meta service has lost its quorum for good: `isotherm recover meta`.
 
+use crate::checked_writes::{COUNTED, assert_used, execute};
 use crate::common::operated::{Operated, PATIENCE, with_members};
 use crate::common::operator::{DENIED, Operator};
 use crate::common::script::{CommandOutput, Script};
@@ -49,6 +50,7 @@ async fn state_is_rebuilt_from_restarted_nodes_after_an_emptied_member_founded_a
         operator.ok(line);
     }
     operator.status_when(|status| status["ranges"]["total"] == 3);
+    execute(&client(&operator.cluster), COUNTED).await;
     // Takes a heartbeat, so that the node has all of that.
     operator.run(&format!("node can-stop {}", operator.id(Node(0))));
     let settings = operator.ok("config show").out;
@@ -79,6 +81,9 @@ async fn state_is_rebuilt_from_restarted_nodes_after_an_emptied_member_founded_a
     let after = client(&operator.cluster);
     assert!(after.timestamp().await.unwrap() > issued);
     assert_eq!(ranges(&after).await.iter().filter(|range| range.descriptor.id > used).count(), 1);
+    assert!(after.delete("events/acme/e1").await.unwrap_err().violation().is_some());
+    execute(&after, "INSERT INTO events VALUES ('acme', 'e3', 3)").await;
+    assert_used(&after, "acme 33; bolt 5").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

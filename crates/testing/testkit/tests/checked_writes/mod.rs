@@ -18,7 +18,7 @@ async fn start(nodes: usize) -> (Operated, Client) {
     (operator, client)
 }
 
-async fn execute(client: &Client, statements: &str) {
+pub async fn execute(client: &Client, statements: &str) {
     for statement in statements.split_terminator(';') {
         client.execute_sql(statement).await.unwrap_or_else(|error| panic!("{statement}: {error}"));
     }
@@ -44,14 +44,14 @@ fn assert_refused<T: std::fmt::Debug>(
     assert!(words.iter().all(|word| error.message.contains(word)), "{error}");
 }
 
-const COUNTED: &str = "CREATE TABLE quotas (customer text PRIMARY KEY, units bigint NOT NULL);
+pub const COUNTED: &str = "CREATE TABLE quotas (customer text PRIMARY KEY, units bigint NOT NULL);
     CREATE TABLE events (customer text, id text, units bigint NOT NULL, PRIMARY KEY (customer, id));
     INSERT INTO quotas VALUES ('acme', 100), ('bolt', 100);
     INSERT INTO events VALUES ('acme', 'e1', 10), ('acme', 'e2', 20), ('bolt', 'e1', 5);
     CREATE COUNTER used ON events (customer) SUM (units) MAX quotas.units";
 
 /// Asserts that the counter and the rows of [`COUNTED`] both have these sums.
-async fn assert_used(client: &Client, expected: &str) {
+pub async fn assert_used(client: &Client, expected: &str) {
     let summed =
         answer(client, "SELECT customer, sum(units) FROM events GROUP BY 1 ORDER BY 1").await;
     let counted = answer(client, "SELECT customer, units FROM used ORDER BY 1").await;
