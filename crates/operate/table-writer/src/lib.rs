@@ -30,4 +30,4 @@ pub use change::{Commit, OldRow, Outcome, OverLimit, ReadGuard, Refusal, RowChan
 pub use insert::NewRow;
 pub use isotherm_types::limits::TABLE_WRITE_ROWS_MAX as ROWS_MAX;
 pub use reconcile::WrongGroups;
-pub use writer::TableWriter;
+pub use writer::{GroupRows, TableWriter};

@@ -16,6 +16,9 @@ use std::sync::Arc;
 /// A write is sent again only if a bound or a group has changed between its failure and the read after that.
 pub(crate) const ATTEMPTS_MAX: usize = 32;
 
+/// The keys of groups, each with its value unless the group is empty.
+pub type GroupRows = Vec<(Key, Option<Bytes>)>;
+
 /// Writes rows by table. Its clones share the cache of bounds.
 #[derive(Clone)]
 pub struct TableWriter {
@@ -82,6 +85,31 @@ impl TableWriter {
                 Ok(lowering) => self.commit_lowered(tables, &lowering).await,
                 Err(refusal) => Ok(Err(refusal)),
             }
+        })
+    }
+
+    /// The rows that the groups of a commit would have if it followed the snapshot `at`, and its guards held. It must ignore bounds.
+    pub fn groups_after<'a>(
+        &'a self,
+        tables: &'a Tables,
+        commit: &'a Commit,
+        at: Timestamp,
+    ) -> BoxFuture<'a, Result<Result<GroupRows, Refusal>, ClientError>> {
+        Box::pin(async move {
+            let lowering = match Lowering::of_commit(tables, commit) {
+                Ok(lowering) => lowering,
+                Err(refusal) => return Ok(Err(refusal)),
+            };
+            let keys = BTreeSet::from_iter(lowering.group_keys().cloned());
+            let mut known = self.read(at, &keys, &keys, &BTreeSet::new()).await?;
+            for change in &commit.changes {
+                known
+                    .written_at
+                    .extend(change.old.as_ref().map(|old| (change.key.clone(), old.written_at)));
+            }
+            let tried = lowering.try_on(&mut known);
+            let rows = keys.into_iter().map(|key| (known.groups.remove(&key), key));
+            Ok(tried.map(|()| rows.map(|(value, key)| (key, value)).collect()))
         })
     }
 

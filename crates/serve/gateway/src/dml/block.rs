@@ -10,9 +10,11 @@ use crate::sql::{SqlRequest, SqlRun};
 use crate::typed::TypedResult;
 use futures::future::BoxFuture;
 use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_schema::Tables;
+use isotherm_table_writer::{Commit, RowChange};
 use isotherm_transport::Principal;
 use isotherm_types::limits::TABLE_WRITE_ROWS_MAX;
-use isotherm_types::{Key, KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::take;
@@ -282,16 +284,6 @@ impl Gateway {
             false => self.query(request, sender).await?,
         };
         let tables = run.tables().clone();
-        for name in run.declared_names() {
-            if tables.counter(name).is_some_and(|(table, _)| block.has_written(table.name())) {
-                return fail(
-                    SqlState::FEATURE_NOT_SUPPORTED,
-                    format!(
-                        "the counter {name} counts the writes of this transaction only at its end: commit first, or sum its table"
-                    ),
-                );
-            }
-        }
         let spans = run.spans();
         if spans.iter().any(|span| point_of(span).is_none()) {
             if block.isolation == Isolation::Serializable && block.has_writes() {
@@ -309,7 +301,38 @@ impl Gateway {
         if block.keeps_snapshot() || block.has_writes() {
             block.snapshot = Some(run.at());
         }
-        run.own_rows = block.has_writes().then(|| block.rows());
+        let is_counted = |name: &String| {
+            tables.counter(name).is_some_and(|(table, _)| block.has_written(table.name()))
+        };
+        let reads_own_counter = run.declared_names().iter().any(is_counted);
+        run.own_rows = match reads_own_counter {
+            true => Some(self.with_groups(block, &tables, run.at()).await?),
+            false => block.has_writes().then(|| block.rows()),
+        };
         Ok(run)
+    }
+
+    /// The rows of a block, and those of the counters that they will change. Bounds are tested only at its commit.
+    async fn with_groups(
+        &self,
+        block: &Block,
+        tables: &Arc<Tables>,
+        at: Timestamp,
+    ) -> Result<Arc<OwnRows>, GatewayError> {
+        let _memory = self.try_reserve(block.bytes, 0)?;
+        let changes = block.rows.values().map(|own| own.change.clone()).collect();
+        let commit = Commit { changes, ignores_bounds: true, ..Commit::default() };
+        let groups = self.writer.groups_after(tables, &commit, at).await?;
+        let groups = groups.map_err(|own| GatewayError::Statement(own.error(tables, &commit)))?;
+        let (mut rows, table) = (OwnRows::clone(&block.rows), Arc::<str>::from(""));
+        for (key, value) in groups {
+            let new = value.map(|value| (value, ValueKind::String));
+            let change = RowChange { table: table.clone(), key: key.clone(), old: None, new };
+            rows.insert(
+                key,
+                OwnRow { change, tables: tables.clone(), must_be_new: false, line: 0 },
+            );
+        }
+        Ok(rows.into())
     }
 }

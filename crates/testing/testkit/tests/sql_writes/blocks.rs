@@ -18,14 +18,13 @@ async fn block_reads_its_own_writes(one: &mut Wire, other: &mut Wire) {
     one.rows("SAVEPOINT s; DELETE FROM uses; INSERT INTO uses VALUES ('a', 'e9', 9)").await;
     one.refuses("INSERT INTO uses VALUES ('a', 'e9', 9)", "23505").await;
     one.rows("ROLLBACK TO s").await;
-    one.refuses("SELECT units FROM used", "0A000").await;
-    one.rows("ROLLBACK TO s").await;
     let all = "e1 10, e2 20, e5 5, e6 6";
     for (sql, expected) in [
         ("SELECT id, units FROM uses", all),
         ("SELECT id FROM uses LIMIT 2 OFFSET 1", "e2, e5"),
         ("SELECT id FROM uses ORDER BY units DESC LIMIT 3", "e2, e1, e6"),
         ("SELECT count(*), sum(units) FROM uses", "4 41"),
+        ("SELECT count, units FROM used WHERE customer = 'a'", "4 41"),
         ("SELECT units FROM uses WHERE customer = 'a' AND id = 'e5'", "5"),
         ("SELECT count(*) FROM uses WHERE customer = 'a' AND id = 'e4'", "0"),
         ("SELECT x.id, y.id FROM uses x JOIN uses y ON y.units = 2 * x.units", "e1 e2, e5 e1"),
