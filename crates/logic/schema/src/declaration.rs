@@ -181,6 +181,12 @@ impl Declaration {
         }
     }
 
+    /// Whether the statement with this [digest](statement_digest) has work left on the table or on one of its counters.
+    pub fn awaits(&self, statement: u64) -> bool {
+        self.state.statement() == Some(statement)
+            || self.counters.iter().any(|own| own.statement == Some(statement))
+    }
+
     /// The columns that `isotherm table create` has to name.
     pub(crate) fn named_columns(&self) -> impl Iterator<Item = &Column> {
         let is_part = |own: &Column| self.key.position(&own.name).is_some();

@@ -44,6 +44,11 @@ impl Tables {
         self.digest
     }
 
+    /// Whether the statement with this digest has work left.
+    pub fn awaits(&self, statement: u64) -> bool {
+        self.iter().any(|table| table.declaration().awaits(statement))
+    }
+
     /// Whether no table is declared.
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()

@@ -45,8 +45,12 @@ impl TableWriter {
     }
 
     /// Does what is left of the statement with this digest. If the rows do not fit it, that is taken back, and the error says why.
-    pub async fn finish(&self, statement: u64) -> Result<(), DefineError> {
+    /// Returns `false` if nothing was left, so that its outcome is not known here.
+    pub async fn finish(&self, statement: u64) -> Result<bool, DefineError> {
         let tables = self.tables().await?;
+        if !tables.awaits(statement) {
+            return Ok(false);
+        }
         let all = Vec::from_iter(tables.iter());
         for table in all {
             if matches!(table.declaration().state, TableState::Validating { statement: own, .. } if own == statement)
@@ -59,7 +63,7 @@ impl TableWriter {
                 self.build_or_take_back(&counter.name, statement).await?;
             }
         }
-        self.finish_dropping(statement).await
+        self.finish_dropping(statement).await.map(|()| true)
     }
 
     /// Checks the old rows of a table whose new declaration holds for writes already.

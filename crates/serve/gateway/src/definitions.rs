@@ -41,14 +41,9 @@ impl UsesData for Defines {
 struct Begun {
     /// The digest of a statement that has to be finished before this one can be planned.
     predecessor: Option<u64>,
-    has_changed: bool,
+    has_work: bool,
     truncated: Vec<String>,
     notices: Vec<String>,
-}
-
-fn has_work_of(tables: &Tables, statement: u64) -> bool {
-    tables.iter().any(|table| table.declaration().state.statement() == Some(statement))
-        || tables.counters().any(|(_, counter)| counter.statement == Some(statement))
 }
 
 /// The table as it is now, and what the statement does with its rows.
@@ -163,9 +158,9 @@ impl Definition<'_> {
     fn begin(&self, tables: &Tables, begun: &mut Begun) -> Result<Edits, PgError> {
         let (mut edits, taking_back) = (Edits::new(), TableWriter::taking_back(self.digest));
         *begun = Begun::default();
-        begun.predecessor = has_work_of(tables, taking_back).then_some(taking_back);
-        begun.has_changed = has_work_of(tables, self.digest);
-        if begun.predecessor.is_some() || begun.has_changed {
+        begun.predecessor = tables.awaits(taking_back).then_some(taking_back);
+        begun.has_work = tables.awaits(self.digest);
+        if begun.predecessor.is_some() || begun.has_work {
             return Ok(edits);
         }
         let DdlPlan { changes, notices } = self.ddl.plan(tables, self.now, &self.zone)?;
@@ -185,7 +180,8 @@ impl Definition<'_> {
             begin_change(change, self.digest, &mut edits, begun)?;
         }
         check_truncated(tables, &begun.truncated)?;
-        (begun.has_changed, begun.notices) = (!edits.is_empty(), notices);
+        begun.has_work = edits.values().flatten().any(|own| own.awaits(self.digest));
+        begun.notices = notices;
         Ok(edits)
     }
 }
@@ -246,15 +242,16 @@ impl Gateway {
                 Err(DefineError::Statement(error)) => {
                     notices.push(format!("an unfinished statement has failed: {error}"))
                 }
-                other => other.map_err(failure)?,
+                other => other.map(drop).map_err(failure)?,
             }
         }
         Err(GatewayError::busy("other statements keep changing the table: try again"))
     }
 
     async fn finish_definition(&self, digest: u64, begun: &Begun) -> Result<(), DefineError> {
-        if begun.has_changed {
-            self.writer.finish(digest).await?;
+        if begun.has_work && !self.writer.finish(digest).await? {
+            let why = "another statement has completed this one, or taken it back: look at the table, or repeat the statement";
+            return Err(SqlState::SERIALIZATION_FAILURE.error(why).into());
         }
         for name in &begun.truncated {
             self.writer
