@@ -190,6 +190,7 @@ impl TableWriter {
         self.change_catalog(&mut |tables| {
             edit_counter(tables, name, |counter| {
                 match counter.state {
+                    _ if !repairs && !counter.needs_build() => return Err(taken_over(name)),
                     CounterState::Stale if repairs => counter.state = CounterState::Building,
                     CounterState::Building | CounterState::Ready => {}
                     _ => counter.check_readable(Timestamp::MAX)?,
