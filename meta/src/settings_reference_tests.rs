@@ -27,7 +27,7 @@ fn family(kind: &Kind) -> [String; 4] {
             INDEXES_MAX.to_string(),
         ),
         "table." => (
-            "The pattern and the columns of a declared table, in up to 4 KiB",
+            "The pattern and the columns of a declared table, in up to 32 KiB",
             "[`table`](commands.md#table)",
             TABLES_MAX.to_string(),
         ),

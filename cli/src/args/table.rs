@@ -13,7 +13,7 @@ pub enum TableCommand {
         /// Which keys belong to it, such as 'usage/{customer}/{id}'. Each name in braces is a column
         #[arg(long, value_name = "PATTERN")]
         key: KeyPattern,
-        /// A field, or _value, and its type: text, bigint, numeric, boolean, date, timestamp, timestamptz or json. Can be repeated
+        /// A field, or _value, and its type, such as text, bigint, numeric(12,2), boolean, date, timestamptz, uuid or json. Can be repeated
         #[arg(long, value_name = "NAME:TYPE")]
         column: Vec<Column>,
     },

@@ -35,7 +35,10 @@ fn widened(kind: ColumnType) -> ColumnType {
 
 /// Whether the column is this field, or a member of it such as `tags.region`.
 fn reads(column: &Column, field: &str) -> bool {
-    column.name.strip_prefix(field).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    column
+        .stored_name()
+        .strip_prefix(field)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 fn type_flag(column: &str, kind: Option<ColumnType>) -> String {
@@ -197,7 +200,8 @@ impl Declaration {
             Some(Column::new(name, own.1))
         };
         self.named = options.profile.named_types(&options.types).filter_map(column).collect();
-        let known = self.known.as_ref().map(|table| table.fields().cloned().collect());
+        let stored = |own: &Column| Column::new(own.stored_name(), own.kind);
+        let known = self.known.as_ref().map(|table| table.fields().map(stored).collect());
         self.fields = Fields::new(known.unwrap_or_else(|| self.named.clone()));
     }
 
@@ -297,12 +301,11 @@ impl Declaration {
         if let Some(misfit) = fields.misfit() {
             return Err(self.with_advice(&misfit));
         }
-        table.fields().try_for_each(|own| fields.check_spelling(&own.name))?;
+        table.fields().try_for_each(|own| fields.check_spelling(own.stored_name()))?;
         let extra =
             fields.names().find(|own| table.columns().all(|(column, _)| !reads(column, own)));
-        let is_absent = |own: &&Column| {
-            own.name != Column::VALUE && fields.names().all(|name| !reads(own, name))
-        };
+        let is_absent =
+            |own: &&Column| !own.is_whole_value() && fields.names().all(|name| !reads(own, name));
         match (extra, table.fields().find(is_absent)) {
             (Some(extra), Some(Column { name: absent, .. })) => Err(format!(
                 "the rows lack the column {absent:?} of the table {name}, and have {extra:?}, which that lacks: rename it in \

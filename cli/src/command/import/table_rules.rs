@@ -4,26 +4,52 @@ use crate::args::Import;
 use isotherm_client::{Client, ClientError};
 use isotherm_copier::tables::{declared, refusal};
 use isotherm_formats::Line;
-use isotherm_schema::Tables;
+use isotherm_schema::{Encoded, Table, Tables};
+use isotherm_types::ValueKind;
 
 pub struct TableRules {
     tables: Tables,
     /// The table of `--table`, whose types have a check with advice of its own.
     named: Option<String>,
+    /// The same table, if SQL has declared or altered it. Its rows are converted as by `INSERT`.
+    converting: Option<Table>,
     has_ttl: bool,
 }
 
 impl TableRules {
     pub async fn read(client: &Client, args: &Import) -> Result<Self, ClientError> {
+        let tables = declared(client).await?;
+        let named = args.table.as_deref().and_then(|name| tables.get(name));
+        let converts = |table: &&Table| {
+            !table.is_plain() && table.fields().all(|column| !column.is_whole_value())
+        };
         Ok(Self {
-            tables: declared(client).await?,
+            converting: named.filter(converts).cloned(),
+            tables,
             named: args.table.clone(),
             has_ttl: args.ttl.is_some(),
         })
     }
 
-    /// Turns a row that would be refused into a bad line.
+    fn converted(&self, line: Line) -> Line {
+        match (&self.converting, &line) {
+            (Some(table), Line::Row(number, key, value, ValueKind::String, deadline))
+                if table.has_key(key) =>
+            {
+                match table.encode_record(key, value) {
+                    Ok(Encoded { key, value, kind }) => {
+                        Line::Row(*number, key, value, kind, *deadline)
+                    }
+                    Err(error) => Line::Bad(*number, error.message),
+                }
+            }
+            _ => line,
+        }
+    }
+
+    /// Gives a row the form that its table stores, and turns one that would be refused into a bad line.
     pub fn judge(&self, line: Line) -> Line {
+        let line = self.converted(line);
         let Line::Row(number, key, value, kind, deadline) = &line else { return line };
         let expires = self.has_ttl || deadline.is_some();
         let Some(why) = refusal(&self.tables, key, value, *kind, expires) else { return line };

@@ -31,6 +31,11 @@ pub async fn alter(
     dropped: &[String],
 ) -> Result<(), Failure> {
     let (old, text) = find(client, name).await?;
+    if !old.is_plain() {
+        return Err(Failure::usage(format!(
+            "SQL has declared the table {name}, or given it more than types: use `isotherm sql 'ALTER TABLE {name} …'`"
+        )));
+    }
     if let Some(unknown) = dropped.iter().find(|own| old.fields().all(|one| one.name != **own)) {
         let why = "to remove a part of the key, change --key";
         return Err(Failure::usage(format!("the table {name} has no field {unknown:?}; {why}")));

@@ -4,13 +4,17 @@ use super::find;
 use crate::failure::Failure;
 use isotherm_client::aggregate::value_for_keys;
 use isotherm_client::{Client, Index};
-use isotherm_schema::{Column, Table, nested_path};
+use isotherm_schema::{Table, nested_path};
 use isotherm_types::KeyRange;
 
 /// How an index names the column of this name, which it uses as a `value` or else as a grouping. `None` if there is no such column.
 fn source(table: &Table, name: &str, is_value: bool) -> Option<Result<String, Failure>> {
-    table.columns().find(|(column, _)| column.name == name)?;
-    Some(match (table.key().position(name), name == Column::VALUE, is_value) {
+    let (column, _) = table.columns().find(|(column, _)| column.name == name)?;
+    let field = column.stored_name();
+    Some(match (table.key().position(name), column.is_whole_value(), is_value) {
+        _ if column.missing.is_some() => Err(Failure::usage(format!(
+            "older rows lack the column {name} and show its default, which an index would miss: use CREATE COUNTER"
+        ))),
         (Some(segment), _, false) => Ok(format!("split:/:{}", segment + 1)),
         (Some(_), ..) => Err(Failure::usage(format!(
             "{name} is a part of the key, which an index can only group by"
@@ -19,10 +23,12 @@ fn source(table: &Table, name: &str, is_value: bool) -> Option<Result<String, Fa
         (None, true, false) => Err(Failure::usage(format!(
             "an index cannot group by {name}: use a field or a part of the key"
         ))),
-        (None, false, _) if nested_path(name.as_bytes()).is_some() => Err(Failure::usage(format!(
-            "the column {name} reads a field of that name or a nested one, and an index only one of them: write json:{name} for the nested field, or json:[\"{name}\"]"
-        ))),
-        (None, false, _) => Ok(format!("json:[\"{name}\"]")),
+        (None, false, _) if nested_path(field.as_bytes()).is_some() => {
+            Err(Failure::usage(format!(
+                "the column {name} reads a field of that name or a nested one, and an index only one of them: write json:{name} for the nested field, or json:[\"{name}\"]"
+            )))
+        }
+        (None, false, _) => Ok(format!("json:[\"{field}\"]")),
     })
 }
 

@@ -14,7 +14,7 @@ use crate::args::{Global, TableCommand};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, Setting};
-use isotherm_schema::{Column, Table, Tables};
+use isotherm_schema::{Check, Declaration, Table, Tables};
 use serde_json::{Value, json};
 
 pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> {
@@ -76,10 +76,25 @@ async fn find(client: &Client, name: &str) -> Result<(Table, String), Failure> {
 }
 
 fn describe(name: &str, table: &Table) -> Value {
-    let columns = table.columns().map(|(Column { name, kind, .. }, part)| {
-        json!({"name": name, "type": kind.name(), "in_key": part.is_some()})
+    let columns = table.columns().map(|(column, part)| {
+        let mut shown =
+            json!({"name": column.name, "type": column.kind.to_string(), "in_key": part.is_some()});
+        if !table.is_plain() {
+            shown["not_null"] = column.not_null.into();
+            shown["default"] = column.default_text().into();
+            shown["field"] = part.is_none().then(|| column.stored_name()).into();
+        }
+        shown
     });
-    json!({"name": name, "key": table.key().to_string(), "columns": Value::from_iter(columns)})
+    let mut shown =
+        json!({"name": name, "key": table.key().to_string(), "columns": Value::from_iter(columns)});
+    if !table.is_plain() {
+        let Declaration { checks, counters, .. } = table.declaration();
+        let check = |own: &Check| json!({"name": own.name, "condition": own.predicate.text});
+        shown["checks"] = checks.iter().map(check).collect();
+        shown["counters"] = counters.iter().map(|own| own.name.as_str()).collect();
+    }
+    shown
 }
 
 fn list(global: &Global, tables: &Tables) -> Result<(), Failure> {
@@ -101,9 +116,28 @@ fn show(global: &Global, name: &str, table: &Table) -> Result<(), Failure> {
     if global.format() == OutputFormat::Json {
         return output::json(&describe(name, table));
     }
-    let rows = table.columns().map(|(Column { name, kind, .. }, part)| {
-        let source = if part.is_some() { table.key().to_string() } else { "the value".to_owned() };
-        vec![name.clone(), kind.name().to_owned(), source]
+    let rows = table.columns().map(|(column, part)| {
+        let mut kind = column.kind.to_string();
+        kind.extend((column.not_null && part.is_none()).then_some(" NOT NULL"));
+        kind.extend(column.default_text().map(|text| format!(" DEFAULT {text}")));
+        let source = match (part, &column.stored_as) {
+            (Some(_), _) => table.key().to_string(),
+            (None, Some(field)) => format!("the field {field}"),
+            (None, None) => "the value".to_owned(),
+        };
+        vec![column.name.clone(), kind, source]
     });
-    output::table(&["COLUMN", "TYPE", "FROM"], rows.collect())
+    output::table(&["COLUMN", "TYPE", "FROM"], rows.collect())?;
+    let Declaration { checks, counters, .. } = table.declaration();
+    let checks =
+        checks.iter().map(|own| vec![own.name.clone(), format!("CHECK ({})", own.predicate.text)]);
+    let counters = counters
+        .iter()
+        .map(|own| vec![own.name.clone(), format!("COUNTER by ({})", own.group_by.join(", "))]);
+    let rules = Vec::from_iter(checks.chain(counters));
+    if rules.is_empty() {
+        return Ok(());
+    }
+    output::line("")?;
+    output::table(&["NAME", "RULE"], rules)
 }

@@ -15,7 +15,10 @@ mod fields;
 mod grouping;
 mod pattern;
 mod predicate;
+mod record;
 mod row;
+#[cfg(test)]
+mod row_tests;
 mod suggestion;
 mod table;
 mod tables;

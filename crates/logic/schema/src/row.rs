@@ -41,7 +41,7 @@ fn push_string(text: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Begins a member of the object whose opening brace is the first byte of `out`.
-fn push_name(name: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn push_name(name: &[u8], out: &mut Vec<u8>) {
     out.extend((out.len() > 1).then_some(b','));
     push_string(name, out);
     out.push(b':');

@@ -230,6 +230,11 @@ impl Table {
         key_shape::matches(key, &self.shape)
     }
 
+    /// Whether its declaration has only a pattern, names and types, like that of `isotherm table create`.
+    pub fn is_plain(&self) -> bool {
+        self.declaration.first_format().is_some()
+    }
+
     /// Whether nodes of cluster version 12 cannot parse its declaration.
     pub fn needs_version_13(&self) -> bool {
         !self.declaration.is_of_version_12()

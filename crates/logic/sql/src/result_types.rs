@@ -12,6 +12,7 @@ use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::window::WindowFunction;
 use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Exact, TimeUnit, Value};
+use isotherm_schema::ColumnType;
 
 /// The precision of a sum of decimals.
 const SUM_PRECISION: u16 = 38;
@@ -109,10 +110,17 @@ impl Known<'_> {
         use WindowFunction as W;
         Some(Type::from(match node {
             Node::Constant(value) => of_constant(value)?,
-            Node::Field(..) => match scalar_of(self.graph.declared_type(node)?) {
+            Node::Field(..) => match self.graph.declared_type(node)? {
                 // The [`TimeKind`] of the output tells the two types apart later.
-                Scalar::Timestamp => Scalar::TimestampTz,
-                other => other,
+                ColumnType::Timestamp => Scalar::TimestampTz,
+                ColumnType::Decimal { precision: precision @ ..=SUM_PRECISION, scale } => {
+                    return Some(decimal(precision, scale));
+                }
+                ColumnType::Smallint | ColumnType::Integer => Scalar::Int8,
+                ColumnType::Double => Scalar::Numeric,
+                ColumnType::Varchar(_) | ColumnType::Uuid => Scalar::Text,
+                ColumnType::Jsonb => Scalar::Json,
+                other => scalar_of(other),
             },
             Node::Key(_) | Node::Spelling(_) => Scalar::Text,
             Node::Grouping(_) => Scalar::Int8,

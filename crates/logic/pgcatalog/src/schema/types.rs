@@ -95,7 +95,7 @@ pub(crate) static PROCS: LazyLock<Vec<(u32, String)>> = LazyLock::new(|| {
     for of in S::all().map(Type::from).chain([S::Text.array()]) {
         let stem = if of.is_array { "array" } else { of.scalar.name() };
         let has_gap = matches!(category(of), "A" | "D" | "T")
-            || matches!(of.scalar, S::Json | S::Numeric | S::Uuid);
+            || matches!(of.scalar, S::Json | S::Jsonb | S::Numeric | S::Uuid);
         let gap = if has_gap { "_" } else { "" };
         procs.extend((input(of)..).zip(DIRECTIONS.map(|end| format!("{stem}{gap}{end}"))));
     }
