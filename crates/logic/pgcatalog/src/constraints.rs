@@ -55,22 +55,19 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
     Content {
         relation: "key_column_usage",
-        given: USAGE,
+        given: "constraint_catalog table_catalog constraint_name table_name column_name ordinal_position",
         rows: |all| Ok(usage(all, |own| own.condition.is_none())),
         fixed: "constraint_schema,table_schema=public",
         ..EMPTY
     },
     Content {
         relation: "constraint_column_usage",
-        given: USAGE,
+        given: "constraint_catalog table_catalog constraint_name table_name column_name -",
         rows: |all| Ok(usage(all, |_| true)),
         fixed: "constraint_schema,table_schema=public",
         ..EMPTY
     },
 ];
-
-const USAGE: &str =
-    "constraint_catalog table_catalog constraint_name table_name column_name ordinal_position";
 
 /// A row for each column of each wanted constraint.
 fn usage(all: &Objects<'_>, is_wanted: fn(&Constraint) -> bool) -> Vec<Vec<Datum>> {

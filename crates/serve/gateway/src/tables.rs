@@ -54,9 +54,10 @@ impl Gateway {
 /// Only `CREATE TABLE` gives a primary key, because other declarations allow several spellings of one value in a key.
 fn rules_of(table: &Table, is_writable: bool) -> TableRules {
     let declaration = table.declaration();
-    let key = if declaration.is_strict { table.primary_key() } else { &[] };
-    let columns = declaration.columns.iter().enumerate();
-    let columns = columns.map(|(at, own)| (own.not_null || key.contains(&at), own.default_text()));
+    let key = table.primary_key();
+    let columns = declaration.columns.iter().enumerate().map(|(at, own)| {
+        (if key.contains(&at) { declaration.is_strict } else { own.not_null }, own.default_text())
+    });
     let primary_key = declaration.is_strict.then(|| Constraint {
         name: table.primary_key_name(),
         columns: key.to_vec(),
