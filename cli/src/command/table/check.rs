@@ -6,7 +6,7 @@ use crate::command::limit_step;
 use crate::failure::{Failure, UNHEALTHY};
 use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ScanOptions};
-use isotherm_schema::{Misfit, Table, Tables};
+use isotherm_schema::{Misfit, Table, Tables, Violation};
 use isotherm_types::{Key, KeyRange};
 use serde_json::{Map, Value, json};
 use std::time::Instant;
@@ -18,8 +18,22 @@ const SHOWN_BYTES: usize = 100;
 struct Listed<'t> {
     key: Key,
     column: &'t str,
-    expected: &'static str,
+    expected: String,
     value: Vec<u8>,
+}
+
+impl<'t> Listed<'t> {
+    /// A row whose values have their types, and which breaks another rule.
+    fn of_violation(table: &'t Table, key: &[u8], violation: Violation) -> Self {
+        let column = violation.column.and_then(|name| table.position(&name));
+        let column = column.map_or("", |at| table.declaration().columns[at].name.as_str());
+        let expected = match (violation.constraint, violation.value.as_str()) {
+            (Some(name), _) => format!("check {name}"),
+            (None, "null") => "not null".to_owned(),
+            (None, _) => "another spelling".to_owned(),
+        };
+        Self { key: Key::copy_from_slice(key), column, expected, value: violation.value.into() }
+    }
 }
 
 #[derive(Default)]
@@ -50,14 +64,19 @@ pub async fn run(
                 continue;
             }
             let misfits = table.misfits(&key, &row.value, row.kind);
+            let broken = misfits.is_empty().then(|| table.check(&key, &row.value, row.kind).err());
+            let broken = broken.flatten();
             report.rows += 1;
-            report.bad_rows += usize::from(!misfits.is_empty());
+            report.bad_rows += usize::from(!misfits.is_empty() || broken.is_some());
+            if let Some(violation) = broken.filter(|_| report.listed.len() < limit) {
+                report.listed.push(Listed::of_violation(table, &key, violation));
+            }
             for misfit in misfits.iter().take(limit - report.listed.len()) {
                 let (column, expected, value) = match misfit {
                     Misfit::Value(column, value) => {
-                        (&column.name[..], column.kind.name(), &value[..])
+                        (&column.name[..], column.kind.to_string(), &value[..])
                     }
-                    Misfit::NoRecord => ("_value", "record", &row.value[..]),
+                    Misfit::NoRecord => ("_value", "record".to_owned(), &row.value[..]),
                 };
                 let value = value[..value.len().min(SHOWN_BYTES)].to_vec();
                 // A copy, because the key shares the memory of its page.
@@ -99,7 +118,7 @@ fn print(
             let mut fields = Map::new();
             encoding.field(&mut fields, "key", key);
             fields.insert("column".to_owned(), (*column).into());
-            fields.insert("expected".to_owned(), (*expected).into());
+            fields.insert("expected".to_owned(), expected.as_str().into());
             encoding.field(&mut fields, "value", value);
             Value::from(fields)
         };
@@ -110,12 +129,7 @@ fn print(
     }
     if !listed.is_empty() {
         let row = |Listed { key, column, expected, value }: &Listed<'_>| {
-            vec![
-                encoding.show(key),
-                (*column).to_owned(),
-                (*expected).to_owned(),
-                encoding.show(value),
-            ]
+            vec![encoding.show(key), (*column).to_owned(), expected.clone(), encoding.show(value)]
         };
         output::table(&["KEY", "COLUMN", "EXPECTED", "VALUE"], listed.iter().map(row).collect())?;
     }

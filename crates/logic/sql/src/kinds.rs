@@ -32,7 +32,7 @@ pub(crate) fn is_time(scalar: Scalar) -> bool {
 }
 
 pub(crate) fn is_json(scalar: Scalar) -> bool {
-    scalar == Scalar::Json
+    matches!(scalar, Scalar::Json | Scalar::Jsonb)
 }
 
 pub(crate) fn is_text(scalar: Scalar) -> bool {
