@@ -189,3 +189,33 @@ async fn several_files_become_one_declared_table() {
     let single = run("import costs/month=2026-02/0.parquet --record --dry-run");
     assert!(single.out.contains("2026-02"), "{single:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_follow_a_table_of_sql_through_a_rename() {
+    let (_cluster, script) = started().await;
+    for sql in [
+        "CREATE TABLE t (qty smallint CHECK (qty > 0), id integer PRIMARY KEY, price numeric(6,2), plan varchar(5) DEFAULT 'free')",
+        "ALTER TABLE t RENAME qty TO units",
+    ] {
+        assert_eq!(script.run(&["sql", sql]).code, 0, "{sql}");
+    }
+    let refused = import(&script, "t.csv --table t", b"id,units,price\n1,1,1\n2,0,1\n");
+    assert!(refused.code == 1 && refused.err.contains("t_qty_check"), "{refused:?}");
+    let done = import(&script, "t.csv --table t", b"id,units,price\n7,2,1.5\n");
+    assert_eq!(done.code, 0, "{done:?}");
+    assert_eq!(rows(&script, "SELECT * FROM t"), "[[2,7,1.5,free]]");
+    assert_eq!(rows(&script, "SELECT _key, _value.qty FROM t"), "[[t/7,2]]");
+
+    let file =
+        script.command(&["sql", "SELECT * FROM t", "-o", "parquet"]).output().unwrap().stdout;
+    assert_eq!(script.run(&["sql", "TRUNCATE t"]).code, 0);
+    assert_eq!(import(&script, "t.parquet --table t", &file).code, 0);
+    assert_eq!(rows(&script, "SELECT * FROM t"), "[[2,7,1.5,free]]");
+
+    let shown = script.run(&words("table show t -o json")).json();
+    assert_eq!(shown["columns"][0]["field"], "qty");
+    assert_eq!(shown["columns"][2]["type"], "numeric(6,2)");
+    assert_eq!(shown["checks"][0]["condition"], "units > 0");
+    let altered = script.run(&words("table alter t --column note:text"));
+    assert!(altered.code == 2 && altered.err.contains("ALTER TABLE"), "{altered:?}");
+}
