@@ -113,6 +113,11 @@ impl AdmissionHandle {
     pub fn finish(&self, ended: impl Iterator<Item = (u64, bool)>) {
         self.controller.state.lock().finish(self.stream, ended, Instant::now());
     }
+
+    /// As [`Self::finish`], but each item ends only one of the [members](Arrival::members) of its request.
+    pub fn finish_members(&self, ended: impl Iterator<Item = (u64, bool)>) {
+        self.controller.state.lock().finish_members(self.stream, ended, Instant::now());
+    }
 }
 
 impl Drop for AdmissionHandle {

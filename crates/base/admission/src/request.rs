@@ -64,6 +64,8 @@ pub struct Arrival<'a> {
     pub connection: u64,
     /// An estimate of its work. A small put costs 1.
     pub cost: u32,
+    /// The number of independent transactions that share this `cost`, or 1. Each counts as a request once they have begun.
+    pub members: u32,
     /// The memory that it keeps while it waits.
     pub bytes: usize,
     /// What it may have to wait for.

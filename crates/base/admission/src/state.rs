@@ -8,6 +8,7 @@ use foldhash::HashMap;
 use isotherm_types::Origin;
 use isotherm_types::activity::Overload;
 use std::collections::BTreeMap;
+use std::collections::hash_map::Entry;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,7 @@ struct Waiter {
     arrived: Instant,
     timeout: Duration,
     cost: u32,
+    members: u32,
     bytes: usize,
     resources: Resources,
 }
@@ -37,7 +39,9 @@ struct InProgress {
     queue: QueueId,
     began: Instant,
     timeout: Duration,
+    /// The weight of each of the `members` that have not ended.
     weight: u32,
+    members: u32,
     is_overdue: bool,
     resources: Resources,
 }
@@ -96,11 +100,12 @@ impl AdmissionState {
 
     /// `None`: the request waits, and its verdict comes from [`Self::poll_verdicts`].
     pub fn arrive(&mut self, stream: u64, request: &Arrival<'_>, now: Instant) -> Option<Verdict> {
-        let Arrival { id, kind, user, connection, cost, bytes, resources, timeout, age } = *request;
+        let Arrival { id, kind, user, connection, cost, members, bytes, resources, timeout, age } =
+            *request;
         let (at, queue) = (self.at(now), self.queues.choose(kind, resources));
         let chosen = self.queues.get(queue, now);
         if chosen.waiting.is_empty() && chosen.window.has_capacity(at) {
-            self.begin((stream, id), queue, cost, resources, timeout, now);
+            self.begin((stream, id), queue, (cost, members), resources, timeout, now);
             return Some(Ok(()));
         }
         // What is begun with little time left would often be finished in vain.
@@ -126,6 +131,7 @@ impl AdmissionState {
             arrived: now,
             timeout,
             cost,
+            members,
             bytes,
             resources,
         };
@@ -137,18 +143,28 @@ impl AdmissionState {
         &mut self,
         id: (u64, u64),
         queue: QueueId,
-        cost: u32,
+        (cost, members): (u32, u32),
         resources: Resources,
         timeout: Duration,
         now: Instant,
     ) {
-        let weight = weight(cost);
-        self.queues.get(queue, now).window.begin(weight, now);
-        let request =
-            InProgress { queue, began: now, timeout, weight, is_overdue: false, resources };
+        let weight = weight(cost / members.max(1));
+        self.queues.get(queue, now).window.begin(weight * members, now);
+        let request = InProgress {
+            queue,
+            began: now,
+            timeout,
+            weight,
+            members,
+            is_overdue: false,
+            resources,
+        };
         // A client chooses its ids, and may use one twice.
         if let Some(twin) = self.in_progress.insert(id, request) {
-            self.queues.get(twin.queue, now).window.end(twin.weight, twin.is_overdue);
+            self.queues
+                .get(twin.queue, now)
+                .window
+                .end(twin.weight * twin.members, twin.is_overdue);
         }
     }
 
@@ -156,14 +172,39 @@ impl AdmissionState {
     pub fn finish(&mut self, stream: u64, ended: impl Iterator<Item = (u64, bool)>, now: Instant) {
         let at = self.at(now);
         for (id, has_succeeded) in ended {
-            let Some(request) = self.in_progress.remove(&(stream, id)) else { continue };
-            let window = &mut self.queues.get(request.queue, now).window;
-            window.end(request.weight, request.is_overdue);
-            if has_succeeded {
-                window.note_success(request.weight, request.began, request.timeout, at);
-            }
+            self.end((stream, id), u32::MAX, has_succeeded, at);
         }
         self.advance(at);
+    }
+
+    /// As [`Self::finish`], but each item ends only one member of its request.
+    pub fn finish_members(
+        &mut self,
+        stream: u64,
+        ended: impl Iterator<Item = (u64, bool)>,
+        now: Instant,
+    ) {
+        let at = self.at(now);
+        for (id, has_succeeded) in ended {
+            self.end((stream, id), 1, has_succeeded, at);
+        }
+        self.advance(at);
+    }
+
+    /// Ends up to `members_max` members of a request.
+    fn end(&mut self, id: (u64, u64), members_max: u32, has_succeeded: bool, at: Moment) {
+        let Entry::Occupied(mut entry) = self.in_progress.entry(id) else { return };
+        let request = entry.get_mut();
+        let members = request.members.min(members_max);
+        let window = &mut self.queues.get(request.queue, at.now).window;
+        window.end(request.weight * members, request.is_overdue);
+        if has_succeeded {
+            window.note_success(request.weight * members, request.began, request.timeout, at);
+        }
+        request.members -= members;
+        if request.members == 0 {
+            entry.remove();
+        }
     }
 
     /// Forgets all requests of a stream that has ended.
@@ -184,10 +225,11 @@ impl AdmissionState {
         let (at, mut overdue) = (self.at(now), Vec::new());
         for request in self.in_progress.values_mut().filter(|request| at.is_overdue(request.began))
         {
+            let weight = request.weight * request.members;
             if !std::mem::replace(&mut request.is_overdue, true) {
-                self.queues.get(request.queue, now).window.mark_overdue(request.weight);
+                self.queues.get(request.queue, now).window.mark_overdue(weight);
             }
-            overdue.push((request.queue, request.resources, request.weight));
+            overdue.push((request.queue, request.resources, request.members, weight));
         }
         if self.queues.review(&overdue, at) {
             for waiter in self.waiters.values_mut() {
@@ -237,7 +279,7 @@ impl AdmissionState {
     }
 
     fn admit(&mut self, waiter: &Waiter, at: Moment) {
-        let Waiter { stream, id, queue, cost, resources, arrived, .. } = *waiter;
+        let Waiter { stream, id, queue, cost, members, resources, arrived, .. } = *waiter;
         // A stream whose client reads no responses begins nothing, and would only occupy the window.
         let unread = self.mailboxes.get(&stream).and_then(|mailbox| mailbox.since);
         if unread.is_some_and(|since| at.is_overdue(since)) {
@@ -249,7 +291,7 @@ impl AdmissionState {
                 self.note_overload(queue.0.name(), &waiter.origin, cost, at.now);
             }
         }
-        self.begin((stream, id), queue, cost, resources, waiter.timeout, at.now);
+        self.begin((stream, id), queue, (cost, members), resources, waiter.timeout, at.now);
         self.deliver(waiter, Ok(()), at.now);
     }
 

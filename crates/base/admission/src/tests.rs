@@ -32,7 +32,7 @@ fn arrival(id: u64, sender: Sender) -> Arrival<'static> {
     let Sender { user, connection, .. } = sender;
     let (timeout, age) = (Duration::from_millis(sender.timeout_ms), Duration::ZERO);
     let (kind, cost, bytes) = (Kind::Write, COST, 1024);
-    Arrival { id, kind, user, connection, cost, bytes, resources, timeout, age }
+    Arrival { id, kind, user, connection, cost, members: 1, bytes, resources, timeout, age }
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -302,4 +302,22 @@ fn id_that_is_used_twice_leaks_no_room() {
     for _ in 0..1000 {
         assert_eq!(state.arrive(STREAM, &arrival(7, sender(0, 0)), now), Some(Ok(())));
     }
+}
+
+#[test]
+fn members_of_a_request_fill_the_window_and_leave_it_one_by_one() {
+    let now = Instant::now();
+    let mut state = AdmissionState::new(1 << 20, now);
+    let part = Arrival { cost: 100 * COST, members: 100, ..arrival(1, sender(0, 0)) };
+    assert_eq!(state.arrive(STREAM, &part, now), Some(Ok(())));
+    assert_eq!(state.arrive(STREAM, &arrival(2, sender(0, 0)), now), None);
+    // The window has room for 32 such transactions, and failures do not widen it.
+    state.finish_members(STREAM, std::iter::repeat_n((1, false), 68), now);
+    assert_eq!(state.waiting(), 1);
+    state.finish_members(STREAM, std::iter::once((1, false)), now);
+    assert_eq!(state.waiting(), 0);
+    state.finish(STREAM, std::iter::once((1, false)), now);
+    let others =
+        (3..40).filter(|id| state.arrive(STREAM, &arrival(*id, sender(0, 0)), now).is_some());
+    assert_eq!(others.count(), 31);
 }

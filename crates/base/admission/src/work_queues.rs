@@ -92,13 +92,13 @@ impl<T: Ord> WorkQueues<T> {
         }
     }
 
-    /// Finds the slow resources from the queues, resources and weights of all `overdue` requests. Returns whether there are new ones.
-    pub fn review(&mut self, overdue: &[(QueueId, Resources, u32)], at: Moment) -> bool {
+    /// Finds the slow resources from the queues, resources, members and weights of all `overdue` requests. Returns whether there are new ones.
+    pub fn review(&mut self, overdue: &[(QueueId, Resources, u32, u32)], at: Moment) -> bool {
         let mut sums = BTreeMap::<(QueueId, u64), (u32, u32)>::new();
-        for (queue, resources, weight) in overdue {
+        for (queue, resources, members, weight) in overdue {
             for resource in resources.iter() {
                 let sum = sums.entry((*queue, resource)).or_default();
-                *sum = (sum.0 + 1, sum.1 + weight);
+                *sum = (sum.0 + members, sum.1 + weight);
             }
         }
         self.slow.retain(|_, until| *until > at.now);

@@ -15,6 +15,7 @@ use isotherm_proto::internal::{
     PartOutcome, RangeRequest, RangeResponse, Transact, WriteOp, part_outcome, range_response,
 };
 use isotherm_types::activity::Tallies;
+use isotherm_types::limits::PART_TRANSACTIONS_MAX;
 use isotherm_types::{Key, Origin, RangeId, fault};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -123,13 +124,14 @@ impl StreamAdmission {
     /// Gives the capacity of the requests with these `responses` to others.
     pub fn finish(&self, responses: &[RangeResponse]) {
         let is_result = |one: &PartOutcome| matches!(one.kind, Some(part_outcome::Kind::Result(_)));
-        let has_succeeded = |response: &RangeResponse| match &response.body {
-            Some(range_response::Body::Error(_)) => false,
-            Some(range_response::Body::Outcomes(part)) => part.outcomes.iter().any(is_result),
-            _ => true,
-        };
-        let last = responses.iter().filter(|response| is_last(response));
-        self.handle.finish(last.map(|response| (response.id, has_succeeded(response))));
+        for response in responses {
+            if let Some(range_response::Body::Outcomes(part)) = &response.body {
+                self.handle
+                    .finish_members(part.outcomes.iter().map(|one| (response.id, is_result(one))));
+            }
+        }
+        let is_error = |r: &RangeResponse| matches!(r.body, Some(range_response::Body::Error(_)));
+        self.handle.finish(responses.iter().filter(|r| is_last(r)).map(|r| (r.id, !is_error(r))));
     }
 }
 
@@ -210,7 +212,11 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
     let (kind, reads, writes) = keys_to_admit(stream, request)?;
     let (body, mut resources) = (request.body.as_ref()?, Resources::default());
     resources.add_range(Some(RangeId(request.range_id)));
-    reads.iter().take(1).chain(some_keys(writes)).for_each(|key| resources.add_key(key));
+    let members = transactions_of(request).len().clamp(1, PART_TRANSACTIONS_MAX);
+    // The keys of one transaction say nothing about its part.
+    if members == 1 {
+        reads.iter().take(1).chain(some_keys(writes)).for_each(|key| resources.add_key(key));
+    }
     let bytes = body.encoded_len();
     let mut cost = 1 + (reads.len() + writes.len()) / KEYS_PER_COST + bytes / BYTES_PER_COST;
     if let [_, others @ ..] = transactions_of(request) {
@@ -237,6 +243,7 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
         user: &user[..user.floor_char_boundary(Tallies::NAME_BYTES_MAX)],
         connection,
         cost: cost as u32,
+        members: members as u32,
         bytes: bytes + OPERATION_BYTES,
         resources,
         timeout: timeout_of(request.timeout_ms),
