@@ -69,7 +69,8 @@ impl Operation for Check {
             },
             written_bytes: 0,
             may_return_value: false,
-            frees_disk_space: false,
+            // It writes no row, and must not keep a guarded delete from a disk that is nearly full.
+            frees_disk_space: true,
             copies_value: false,
             scans_value: false,
         }
