@@ -18,7 +18,7 @@ VALUES: dict[str, tuple[list[str], list[str]]] = {
     "timestamp": (["2026-03-29 02:30:00", "2026-03-29T02:30:00.000", "2026-01-01"], ["2026-13-01 00:00:00"]),
     "timestamptz": (["2026-03-01 12:00:00+01", "2026-03-01T11:00:00Z", "2026-07-01 00:00:00.123456"], ["noon"]),
     "uuid": (["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "A0EEBC999C0B4EF8BB6D6BB9BD380A11", "0" * 32], ["a0ee"]),
-    "jsonb": (['{"bb": 1, "a": [null, "é"]}', '{"a": 1, "a": 2}', "[]", '"x"', "1.5", "null", "true"], ["{", "x"]),
+    "jsonb": (['{"bb": 1, "a": [null, "é"]}', '{"a": 1, "a": 2}', "[]", "[1.50, 1e2]", '{"": {}}'], ["{", "x", "null"]),
 }
 KEY_TYPES = ["text", "text", "integer", "integer", "bigint", "varchar(3)", "date", "timestamptz", "uuid", "numeric(5,2)"]
 NUMBERS = {"smallint", "integer", "bigint", "numeric", "numeric(5,2)"}

@@ -45,7 +45,7 @@ def test_psql_loads_what_postgres_wrote(postgres: Server, isotherm: Server, tmp_
                    id::uuid, units, discount FROM events OFFSET %(n)s LIMIT 1""",
                 {"n": n, "note": note},
             )
-        connection.execute("INSERT INTO copied (id, tags) VALUES ('', NULL), ('null', 'null'), ('text', '\"a\"')")
+        connection.execute("INSERT INTO copied (id, tags) VALUES ('', NULL), ('empty', '{}'), ('list', '[null, 1.50]')")
     psql(isotherm, COPIED)
     file, expected = tmp_path / "copied", rows(postgres, "copied")
     for options in ["", "CSV HEADER", "BINARY", "(FORMAT csv, DELIMITER ';', NULL 'NULL', QUOTE '''', ESCAPE '\\')"]:
