@@ -108,6 +108,12 @@ impl Lowering {
                 self.graph.call(if is_text(from) { Op::And } else { Op::CastBool }, &[id])
             }
             (_, []) if from == to => id,
+            // JDBC sends a document as `varchar`. It is parsed above, once it is a constant.
+            (Scalar::Json | Scalar::Jsonb, [])
+                if self.graph.constant(id) == Some(&Value::Null) || self.awaits_values(id) =>
+            {
+                id
+            }
             (Scalar::Uuid, []) => self.graph.call(Op::CastUuid, &[id]),
             (Scalar::Float4, []) => {
                 let bounds = [-34_028_236, 34_028_236].map(|own| Exact::of_big(own.into(), 31));

@@ -115,7 +115,8 @@ class Writer:
             choices += [f"{row}{column} || 'x'", f"upper({row}{column})"]
         if row:
             choices += [f"excluded.{column}"] * 3
-        return self.value(column) if self.chance(0.35) else self.rng.choice(choices)
+        # A constant that does not fit would fail in PostgreSQL even without a row.
+        return self.value(column, 0) if self.chance(0.35) else self.rng.choice(choices)
 
     def assignments(self, row: str = "") -> str:
         fields = self.fields()
@@ -154,7 +155,7 @@ class Writer:
             text = f"UPDATE {self.table} SET {self.assignments()} WHERE {self.condition(is_single_row)}"
         elif draw < 0.86:
             key = self.rng.choice(self.keys)
-            text, is_single_row = f"UPDATE {self.table} SET {key} = {self.value(key)} WHERE {self.condition(True)}", True
+            text, is_single_row = f"UPDATE {self.table} SET {key} = {self.value(key, 0)} WHERE {self.condition(True)}", True
         elif draw < 0.93:
             text = f"DELETE FROM {self.table} WHERE {self.condition(is_single_row)}"
         else:
