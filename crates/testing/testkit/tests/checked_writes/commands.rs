@@ -9,7 +9,7 @@ use isotherm_client::Client;
 fn import(operator: &Operated, rows: &str, flags: &str) -> crate::common::script::CommandOutput {
     let file = operator.path("events.csv");
     std::fs::write(&file, format!("customer,id,units\n{rows}")).unwrap();
-    operator.run(&format!("import {} --table events {flags}", file.display()))
+    operator.run(format!("import {} --table events {flags}", file.display()).trim_end())
 }
 
 async fn imports(operator: &Operated, client: &Client) {
