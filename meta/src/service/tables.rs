@@ -67,7 +67,8 @@ fn check_changes(
     Ok(())
 }
 
-/// Refuses to set the table with this setting `name` by itself, if a counter depends on it before or afterwards. Nothing would build that.
+/// Refuses to set the table with this setting `name` by itself, if a counter depends on it before or afterwards, which nothing
+/// would build, or if it gets in the way of a counter.
 pub(super) fn check_uncounted(state: &MetaState, name: &str, text: &str) -> Result<(), WireError> {
     let Some(table) = name.strip_prefix(Table::SETTING) else { return Ok(()) };
     let mut declared = BTreeMap::from_iter(state.catalog().texts(Kind::Table));
@@ -76,19 +77,17 @@ pub(super) fn check_uncounted(state: &MetaState, name: &str, text: &str) -> Resu
         return Ok(());
     }
     let after = Tables::of_settings(&declared);
-    let is_kept = |(_, counter): &(&Table, &Counter)| counter.is_maintained();
-    let Some((_, counter)) =
-        before.counters_fed_by(table).chain(after.counters_fed_by(table)).find(is_kept)
-    else {
-        return Ok(());
-    };
-    let (code, counter) = (pb::error::Code::Condition, &counter.name);
-    Err(WireError::new(
-        code,
-        format!(
+    let why = match before.counters_fed_by(table).chain(after.counters_fed_by(table)).next() {
+        Some((_, Counter { name: counter, .. })) => format!(
             "the counter {counter} depends on the table {table}: use ALTER TABLE in SQL, or DROP COUNTER {counter} first"
         ),
-    ))
+        // Such as a table with the name of a counter, or with keys of its table.
+        None => match after.check_counters() {
+            Err(error) if !text.is_empty() => error.message,
+            _ => return Ok(()),
+        },
+    };
+    Err(WireError::new(pb::error::Code::Condition, why))
 }
 
 impl Service {

@@ -62,7 +62,7 @@ async fn restores(operator: &Operated, client: &Client) {
 
     execute(client, "DROP COUNTER used; DROP TABLE events; DROP TABLE quotas; DROP TABLE notes")
         .await;
-    operator.ok(&format!("restore {part} --yes"));
+    operator.ok(&format!("restore {part} --overwrite --yes"));
     assert_used(client, "acme 34").await;
     let refused =
         client.execute_sql("INSERT INTO events VALUES ('acme', 'e9', 1)").await.unwrap_err();
@@ -81,6 +81,9 @@ async fn counter_follows_imports_deletes_undos_and_restores() {
     for setting in ["table.events", "table.quotas"] {
         let error = client.admin().set_setting(setting, "").await.unwrap_err();
         assert!(error.message.contains("the counter used"), "{error}");
+    }
+    for line in ["table create used --key other/{id}", "table create view --key events/{a}/{b}"] {
+        assert_eq!(operator.run(line).code, 5, "{line}");
     }
     imports(&operator, &client).await;
     delete_and_undo(&operator, &client).await;
