@@ -18,12 +18,14 @@ const CUSTOMERS: [&str; 3] = ["acme", "bolt", "cave"];
 const MONTHS: [&str; 2] = ["03", "04"];
 /// Few, so that inserts meet duplicates and deletes meet rows.
 const IDS: i64 = 24;
+/// Far apart, so that most changes decide the next inserts.
+const QUOTAS: [i64; 4] = [0, 0, 30, 200];
 
 const DECLARATIONS: [&str; 4] = [
     "CREATE TABLE quotas (customer text PRIMARY KEY, units bigint)",
     "CREATE TABLE events (customer text, month text, id bigint, units bigint, PRIMARY KEY (customer, month, id))",
     "CREATE COUNTER used ON events (customer, month) SUM (units) MAX quotas.units",
-    "INSERT INTO quotas VALUES ('acme', 50), ('bolt', 50), ('cave', 50)",
+    "INSERT INTO quotas VALUES ('acme', 200), ('bolt', 0), ('cave', 0)",
 ];
 
 const CREATE: &str =
@@ -159,14 +161,17 @@ pub(super) async fn step<T: Target>(client: &mut WorkloadClient<T>) {
     );
     let text = match rng.u8(..20) {
         0..10 => return insert(client, &cluster, (customer, month)).await,
-        10..14 => format!(
+        10..13 => format!(
             "DELETE FROM events WHERE customer = '{customer}' AND month = '{month}' AND id BETWEEN {id} AND {id} + 5"
         ),
-        14 | 15 => format!(
+        13 | 14 => format!(
             "UPDATE events SET units = nullif(units - 1, 0) WHERE month = '{month}' AND id = {id}"
         ),
-        16..19 => {
-            format!("UPDATE quotas SET units = {} WHERE customer = '{customer}'", rng.i64(10..60))
+        15..19 => {
+            format!(
+                "UPDATE quotas SET units = {} WHERE customer = '{customer}'",
+                QUOTAS[rng.usize(..QUOTAS.len())]
+            )
         }
         _ => {
             let key = format!("{PREFIX}{customer}/{month}/{id}");

@@ -255,7 +255,8 @@ async fn user_of_one_customer_meets_its_quota_and_cannot_change_it() {
     }
     run(all, "INSERT INTO quotas VALUES ('acme', 'search', 10), ('bolt', 'search', 10)").await;
     assert_eq!(insert(ann, "acme", &[("a", 7), ("b", 7)]).await, ["stored", "3 remain"]);
-    assert!(insert(ann, "bolt", &[("a", 1)]).await[0].contains("do not allow"));
+    let foreign = "INSERT INTO events VALUES ('bolt', '03', 'a', 'search', 1)";
+    assert_fails(ann, foreign, "42501", "do not allow").await;
     assert_eq!(answer(ann, "SELECT units FROM used WHERE customer = 'acme'").await, "7");
     assert!(ann.query("SELECT units FROM used").await.is_err());
     assert_fails(ann, "ALTER COUNTER used SUM (units)", "42501", "admin").await;
