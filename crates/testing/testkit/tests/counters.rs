@@ -132,6 +132,8 @@ async fn statement_of_ten_thousand_rows_is_atomic(client: &Client) {
             "INSERT INTO events SELECT 'c' || (n % 2), n::text, md5, 'search', 1, 0.25 FROM generate_series(1, {count}) AS s(n), (SELECT '0123456789abcdef0123456789abcdef' AS md5) AS id"
         )
     };
+    // So that most operations wait as intents.
+    client.admin().split_at(vec!["events/c1".into(), "events/d".into()]).await.unwrap();
     run(client, "INSERT INTO quotas VALUES ('c0', 'search', 1), ('c1', 'search', 1)").await;
     run(client, "INSERT INTO events VALUES ('c1', '9999', 'first', 'search', 1)").await;
     assert_fails(client, &rows(10_000), "23514", "(c1, 9999, search)").await;
