@@ -39,9 +39,9 @@ def direct(addresses):
 
 @pytest.fixture
 def drops_tables(cluster, direct):
-    """Declared tables would change what later tests see."""
+    """Declared tables would change what later tests see. Counters are listed too, and go with their tables."""
     yield
-    if names := [table["name"] for table in cluster.run("table", "list")]:
+    if names := [table["name"] for table in cluster.run("table", "list") if "/~//" not in table["key"]]:
         direct.execute(f"DROP TABLE {', '.join(names)}")
 
 

@@ -95,7 +95,7 @@ def test_id_has_one_answer_and_a_refusal_says_what_remains(db):
         (event("e2", 50), Answer("refused", "daily", 40)),
         (event("e3", 95, day=11), Answer("refused", "monthly", 90)),
         (event("e4", 90, day=11), COUNTED),
-        (event("e5", 1, feature="unsold"), Answer("refused", "monthly")),
+        (event("e5", 1, feature="unsold"), Answer("refused", "daily")),
         (event("e1", 1), Answer("conflict")),
         (event("e1", 60, day=12), Answer("conflict")),
         (event("e1", 60, feature="export"), Answer("conflict")),
