@@ -82,7 +82,8 @@ def insert_billed(db: Client, table: str, rows: list[Row]) -> list[RowOutcome]:
     """The first row of a month is refused until that month exists. A closed month refuses all rows."""
     outcomes = insert(db, table, rows)
     if any(outcome.counter in ("event_writes", "adjustment_writes") for outcome in outcomes):
-        insert(db, "months", [{"customer": row["customer"], "month": row["month"]} for row in rows])
+        months = {(row["customer"], row["month"]) for row in rows}
+        insert(db, "months", [{"customer": customer, "month": month} for customer, month in months])
         outcomes = insert(db, table, rows)
     return outcomes
 

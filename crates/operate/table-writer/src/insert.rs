@@ -110,6 +110,29 @@ fn conclude(bundle: &[Pending<'_>], outcome: &Outcome, outcomes: &mut Outcomes) 
     outcomes.extend(bundle.iter().map(|row| (row.position, outcome.clone())));
 }
 
+/// Ends the `waiting` rows whose keys exist, as the `outcomes` of the `sent` ones show. Each would otherwise take a round of its own.
+fn take_repeats(
+    waiting: &mut Vec<Pending<'_>>,
+    sent: &HashMap<usize, Key>,
+    outcomes: &[(usize, Outcome)],
+) -> Outcomes {
+    let mut existing = HashSet::<&[u8]>::new();
+    for (position, outcome) in outcomes {
+        if matches!(outcome, Ok(Ok(_) | Err(Refusal::Duplicate(_)))) {
+            existing.extend(sent.get(position).map(|key| &key[..]));
+        }
+    }
+    let mut repeats = Outcomes::new();
+    waiting.retain(|row| {
+        let exists = existing.contains(&row.key[..]);
+        if exists {
+            repeats.push((row.position, Ok(Err(Refusal::Duplicate(row.position)))));
+        }
+        !exists
+    });
+    repeats
+}
+
 impl TableWriter {
     /// The outcome of each row. Rows with the same key, and those of one group, are taken in their order.
     pub fn insert<'a>(
@@ -130,7 +153,13 @@ impl TableWriter {
             }
             while !waiting.is_empty() {
                 let bundles = next_bundles(&mut waiting);
+                let sent = bundles.iter().flatten().filter(|_| !waiting.is_empty());
+                let sent: HashMap<usize, Key> =
+                    sent.map(|row| (row.position, row.key.clone())).collect();
+                let first = outcomes.len();
                 self.insert_bundles(tables, bundles, &mut outcomes).await;
+                let mut repeats = take_repeats(&mut waiting, &sent, &outcomes[first..]);
+                outcomes.append(&mut repeats);
             }
             outcomes.sort_unstable_by_key(|(position, _)| *position);
             outcomes.into_iter().map(|(_, outcome)| outcome).collect()

@@ -29,14 +29,17 @@ async fn rows_have_their_own_outcomes(client: &Client) {
     };
     assert_eq!(insert(&[("c0", 0), ("c1", 70)]).await, ["23514", "stored"]);
     assert_eq!(insert(&[("c1", 70), ("c2", 40)]).await, ["Duplicate", "used Some(\"30\")"]);
+    // A round for each of them would outlast the time limit.
+    let repeats = insert(&[("c3", 1); 5000]).await;
+    assert!(repeats[0] == "stored" && repeats[1..].iter().all(|own| own == "Duplicate"));
     let unknown = Insert::new("absent", ["id"]).row([SqlValue::Null]);
     assert_eq!(client.insert(unknown).await.unwrap_err().sqlstate(), Some("42P01"));
 
-    let block = ["DELETE FROM calls", "INSERT INTO calls VALUES ('acme', 'c3', 101)"].map(Sql::new);
+    let block = ["DELETE FROM calls", "INSERT INTO calls VALUES ('acme', 'c4', 101)"].map(Sql::new);
     let over = client.execute_sql_block(block.into()).await.unwrap_err();
     assert_eq!((over.kind, over.sqlstate()), (ErrorKind::Condition, Some("23514")));
     assert_eq!(client.query("DELETE FROM calls").await.unwrap_err().kind, ErrorKind::Invalid);
-    assert_eq!(answer(client, "SELECT units FROM used").await, "70");
+    assert_eq!(answer(client, "SELECT units FROM used").await, "71");
 }
 
 async fn large_statements_return_all_rows_and_say_how_far_they_came(client: &Client) {
