@@ -89,7 +89,9 @@ fn replace(before: &Token, next: [&Token; 4]) -> Result<(usize, Vec<Token>)> {
         ["table", ..] if !is_among(BEFORE_DECLARATION, bare(before)) => {
             (1, vec![word("select"), Token::Mul, word("from")])
         }
-        ["only", ..] if matches!(bare(before), "from" | "join") || *before == Token::Comma => {
+        ["only", ..]
+            if matches!(bare(before), "from" | "join" | "update") || *before == Token::Comma =>
+        {
             (1, Vec::new())
         }
         ["explain", _, option, _]

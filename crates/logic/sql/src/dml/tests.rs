@@ -181,6 +181,7 @@ fn statements_have_the_results_of_postgres() {
         ("UPDATE t SET n = 1 WHERE c = 'a' AND id = 2 AND n = 0", "UPDATE 0"),
         ("UPDATE t SET n = 1 WHERE c = 'a' AND id = 9999999999", "UPDATE 0"),
         ("UPDATE t SET n = 1 WHERE c = 'a' AND id = 1.4", "UPDATE 0"),
+        ("UPDATE ONLY t SET n = 1", "UPDATE 3"),
         ("UPDATE t SET (n, id) = (DEFAULT, n) WHERE c = 'a' RETURNING id, n", "10,7|20,7|UPDATE 2"),
         (
             "UPDATE t x SET price = p.price * x.n FROM prices p WHERE p.c = x.c RETURNING x.price::text",
