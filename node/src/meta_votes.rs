@@ -28,11 +28,13 @@ type Question = oneshot::Sender<MetaVote>;
 pub struct MetaVotes {
     meta: Arc<MetaLink>,
     queues: Mutex<BTreeMap<u64, mpsc::Sender<Question>>>,
+    /// For a negative control: the leadership of the last check.
+    checked: Mutex<Option<MetaVote>>,
 }
 
 impl MetaVotes {
     pub fn new(meta: Arc<MetaLink>) -> Self {
-        Self { meta, queues: Mutex::default() }
+        Self { meta, queues: Mutex::default(), checked: Mutex::default() }
     }
 
     /// Ends if a quorum shows that the encoded `issuer` had no successor when it last checked its own vote, and otherwise never.
@@ -41,6 +43,9 @@ impl MetaVotes {
         else {
             return pending().boxed();
         };
+        if fault!(OldVotesConfirm) && self.checked.lock().replace(leadership) == Some(leadership) {
+            return ready(()).boxed();
+        }
         let mut queues = self.queues.lock();
         queues.retain(|member, _| *member == leadership.member || other_voters.contains(member));
         let mut ask = |member: &u64| {
@@ -55,12 +60,8 @@ impl MetaVotes {
     /// Starts the task that asks `member`. It ends with its queue.
     fn start(&self, member: u64) -> mpsc::Sender<Question> {
         let (queue, questions) = mpsc::channel(WAITING_MAX);
-        let meta = self.meta.clone();
-        let ask = move || {
-            let meta = meta.clone();
-            async move { meta.vote_of(NodeId(member)).await }
-        };
-        isotherm_task::spawn(isotherm_task::guarded("meta votes", answer(questions, ask)));
+        let task = answer(self.meta.clone(), NodeId(member), questions);
+        isotherm_task::spawn(isotherm_task::guarded("meta votes", task));
         queue
     }
 }
@@ -75,20 +76,14 @@ async fn quorum_for(leadership: MetaVote, answers: FuturesUnordered<oneshot::Rec
     }
 }
 
-async fn answer<F: Future<Output = Option<MetaVote>>>(
-    mut questions: mpsc::Receiver<Question>,
-    ask: impl Fn() -> F,
-) {
-    let (mut waiting, mut last) = (Vec::new(), None);
+async fn answer(meta: Arc<MetaLink>, member: NodeId, mut questions: mpsc::Receiver<Question>) {
+    let mut waiting = Vec::new();
     while questions.recv_many(&mut waiting, WAITING_MAX).await > 0 {
         waiting.retain(|question| !question.is_closed());
         if waiting.is_empty() {
             continue;
         }
-        if last.is_none() || !fault!(OldVotesConfirm) {
-            last = ask().await;
-        }
-        let Some(vote) = last else {
+        let Some(vote) = meta.vote_of(member).await else {
             waiting.clear();
             tokio::time::sleep(PAUSE).await;
             continue;
