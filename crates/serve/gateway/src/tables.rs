@@ -38,13 +38,13 @@ impl Gateway {
         let tables = self.tables_to_describe().await?;
         let visible = tables.within(namespace).filter_map(|(name, table)| {
             let keys = KeyRange::prefix(&[namespace, &table.key().prefix()].concat());
-            let is_writable = tables.writable(name).is_ok()
-                && sender.grants().is_none_or(|all| {
-                    all.iter()
-                        .any(|own| own.may_write && KeyRange::prefix(&own.prefix).overlaps(&keys))
-                });
-            let described =
-                || (name.clone(), (declared_columns(&table), rules_of(&table, is_writable)));
+            let is_writable = sender.grants().is_none_or(|all| {
+                all.iter().any(|own| own.may_write && KeyRange::prefix(&own.prefix).overlaps(&keys))
+            });
+            // A counter cannot be written, and the columns of its key can be null.
+            let rules =
+                || tables.get(name).map(|own| rules_of(own, is_writable)).unwrap_or_default();
+            let described = || (name.clone(), (declared_columns(&table), rules()));
             may_read_any(sender, &keys).then(described)
         });
         Ok(visible.collect())

@@ -123,6 +123,7 @@ def test_pipeline_skips_to_the_sync_after_an_error(alike: Alike) -> None:
 def test_error_fails_the_transaction(alike: Alike, sql: str) -> None:
     def ask(server: Server) -> object:
         with psycopg.connect(server.url) as connection:
+            connection.read_only = True
             with pytest.raises(psycopg.Error) as error:
                 connection.execute(sql)
             with pytest.raises(psycopg.errors.InFailedSqlTransaction):

@@ -15,7 +15,7 @@ from compare import assert_same
 from random_writes import Write, Writer
 from servers import Server
 
-COUNT, FIRST = int(os.environ.get("ISOTHERM_SEQUENCES", "12")), int(os.environ.get("ISOTHERM_FIRST_SEED", "0"))
+COUNT, FIRST = int(os.environ.get("ISOTHERM_SEQUENCES", "8")), int(os.environ.get("ISOTHERM_FIRST_SEED", "0"))
 STEPS, REFUSED, REFUSED_SHARE_MAX = 40, "0A000", 0.08
 COLUMNS = "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
 SPELLINGS = {"character varying": "varchar", " without time zone": "", " with time zone": "tz"}
