@@ -209,7 +209,7 @@ def test_replay_after_the_events_have_expired_counts_nothing(db):
     invoice = close(db, "dock", MAY)
     expire_events(db, "dock", MAY)
     assert set(record_all(db, events[:3]) + backfill(db, events[-3:])) == {Answer("expired")}
-    assert list(db.scan("usage/dock/events/2026-05/")) == []
+    assert db.query("SELECT id FROM events").rows == [] == db.query("SELECT day FROM daily").rows
     assert close(db, "dock", MAY) == invoice and invoice["lines"][0]["units"] == 1001
 
 

@@ -64,5 +64,7 @@ def test_other_programs_print_as_before(released: Path, cluster: Cluster) -> Non
     blocks = re.findall(r"^```(\w+)\n(.*?)^```$", (released / PAGE).read_text(), re.MULTILINE | re.DOTALL)
     programs = [at for at, (kind, source) in enumerate(blocks) if kind == "python" and not EXCERPT.match(source)]
     assert len(programs) == 5
+    # The upgrade step of the changelog for a table that can be empty, which the live dashboard has.
+    cluster.declare("sales", "sales/{id}", "region:text", "price:numeric", "qty:bigint")
     for at in programs:
         assert run(cluster, released, "-c", blocks[at][1]) == blocks[at + 1][1]
