@@ -2,6 +2,7 @@
 
 use crate::column::Column;
 use crate::column_type::{ColumnType, text_of};
+use crate::pattern::NULL_PART;
 use crate::table::{Source, Table};
 use crate::violation::{Violation, excerpt};
 use bytes::Bytes;
@@ -84,9 +85,12 @@ impl<'r> StoredRow<'r> {
     /// Calls `read` with the cell of a column, without the escapes of a key.
     fn with_cell<T>(&self, at: usize, read: impl FnOnce(Cell<'_>) -> T) -> T {
         match self.cell(at) {
-            Cell::Plain(part) if self.is_part(at) && part.contains(&b'%') => read(
-                key_shape::unescaped(part).to_text().as_deref().map_or(Cell::Missing, Cell::Plain),
-            ),
+            Cell::Plain(part) if self.is_part(at) && part.contains(&b'%') => {
+                if part == NULL_PART.as_bytes() && !self.table.declaration().columns[at].not_null {
+                    return read(Cell::Missing);
+                }
+                read(Cell::Plain(&key_shape::unescaped(part).to_text().unwrap_or_default()))
+            }
             cell => read(cell),
         }
     }

@@ -8,7 +8,7 @@ use crate::column::Column;
 use crate::column_type::ColumnType;
 use crate::counter::{Bound, Counter, CounterState, Limit};
 use crate::declaration::Declaration;
-use crate::pattern::KeyPattern;
+use crate::pattern::{KeyPattern, NULL_PART};
 use crate::predicate::Predicate;
 use crate::table::Table;
 use isotherm_pgtypes::{ErrorField, PgError, SqlState};
@@ -59,7 +59,7 @@ impl GroupKeys {
             key.extend_from_slice(literal);
             match parts.next().map(|(at, kind)| kind.spell(&row[*at])) {
                 Some(Some(text)) => key.extend(key_shape::escaped(&text)),
-                Some(None) => key.extend_from_slice(key_shape::NULL),
+                Some(None) => key.extend_from_slice(NULL_PART.as_bytes()),
                 None => {}
             }
         }
@@ -360,9 +360,10 @@ impl Grouping {
 
     /// The words for the group with this `key`, such as ` for (customer)=(acme)`. Empty if there is only one group.
     pub fn describe(&self, key: &[u8]) -> String {
-        let (key, mut names, mut values) = ([Value::text(key)], Vec::new(), Vec::new());
+        let (whole, mut names, mut values) = ([Value::text(key)], Vec::new(), Vec::new());
         for (name, part) in self.keys.pattern.parts() {
-            let text = part.apply(&key).to_text();
+            let is_null = key_shape::matches(key, &self.keys.pattern.shape_with_null(name));
+            let text = part.apply(&whole).to_text().filter(|_| !is_null);
             names.push(name);
             values.push(
                 text.map_or("null".to_owned(), |text| String::from_utf8_lossy(&text).into_owned()),

@@ -14,6 +14,9 @@ const FORM: &str = "write the key as in 'usage/{customer}/{id}': each name in br
 /// What precedes the name of a counter in the keys of its groups.
 pub(crate) const GROUPS_MARK: &str = "~//";
 
+/// How the key of a group spells a null. In the key of a table, whose parts are never null, it is text.
+pub(crate) const NULL_PART: &str = "%null";
+
 /// A text such as `usage/{customer}/event/{id}`. A part in braces has at least one byte, and reaches to the next slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPattern {
@@ -123,6 +126,15 @@ impl KeyPattern {
                 .map(|own| KeySegment { literal: String::new(), part: Some((*own).to_owned()) }),
         );
         Self { segments }
+    }
+
+    /// The [shape](Self::shape) of the keys of a counter in which the part with this name is null.
+    pub fn shape_with_null(&self, name: &str) -> Vec<u8> {
+        let mut null = self.clone();
+        if let Some(at) = self.position(name) {
+            null.segments[at] = KeySegment { literal: NULL_PART.to_owned(), part: None };
+        }
+        null.shape()
     }
 
     /// Whether some key fits both patterns.

@@ -47,6 +47,12 @@ pub(crate) fn description(table: &Table) -> Vec<Vec<Value>> {
 fn reads_part(graph: &Graph, id: NodeId, part: Op, conversion: Option<Op>) -> bool {
     match (graph.node(id), conversion) {
         (Node::Clocked(inner, _), _) => reads_part(graph, *inner, part, conversion),
+        // The part of a counter, which can be null.
+        (Node::Call(Op::Case, all), None)
+            if matches!(graph.node(all[0]), Node::Call(Op::KeyMatches, _)) =>
+        {
+            reads_part(graph, all[2], part, None)
+        }
         (Node::Call(op, _), None) => *op == part,
         (Node::Call(op, all), Some(wanted)) => {
             *op == wanted && all.len() == 1 && reads_part(graph, all[0], part, None)

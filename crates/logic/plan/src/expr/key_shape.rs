@@ -10,8 +10,6 @@ pub use crate::batch::key_shapes::{BYTES_MAX, PART, matches};
 
 /// How a key spells empty text, because a part has at least one byte.
 const EMPTY: &[u8] = b"%empty";
-/// How the key of a counter spells a null in one of its groups.
-pub const NULL: &[u8] = b"%null";
 
 /// How a key spells a part.
 pub fn escaped(part: &[u8]) -> Vec<u8> {
@@ -53,10 +51,8 @@ pub fn next_candidate(key: &[u8], namespace: usize, shape: &[u8]) -> Option<Key>
 
 /// The reverse of [`escaped`]. Any other `%` stands for itself.
 pub fn unescaped(mut spelled: &[u8]) -> Value {
-    match spelled {
-        EMPTY => return Value::text(""),
-        NULL => return Value::Null,
-        _ => {}
+    if spelled == EMPTY {
+        return Value::text("");
     }
     let mut part = Vec::with_capacity(spelled.len());
     loop {

@@ -15,7 +15,14 @@ impl Lowering {
         let (graph, mut columns) = (&mut self.graph, Vec::new());
         let key = graph.add(Node::Key(source));
         for (column, part) in table.columns().filter_map(|(own, part)| Some((own, part?))) {
-            let text = graph.call(part, &[key]);
+            let mut text = graph.call(part, &[key]);
+            // Only the key of a counter has such a part.
+            if !column.not_null {
+                let shape = graph.literal(Value::text(table.key().shape_with_null(&column.name)));
+                let branch =
+                    [graph.call(Op::KeyMatches, &[key, shape]), graph.literal(Value::Null), text];
+                text = graph.call(Op::Case, &branch);
+            }
             let mut id = column.kind.conversion().map_or(text, |op| graph.call(op, &[text]));
             if column.kind == ColumnType::Timestamptz {
                 id = graph.with_clock(id, TimeKind::Instant);
