@@ -41,6 +41,7 @@ pub struct NewRow {
 struct Pending<'t> {
     position: usize,
     key: Key,
+    value: Bytes,
     bytes: usize,
     lowering: Lowering<'t>,
 }
@@ -55,9 +56,16 @@ fn lower<'t>(
 ) -> Result<Pending<'t>, Refusal> {
     let NewRow { key, value, row } = new;
     let bytes = 2 * key.len() + value.len();
-    let write = RowWrite::Put(Stored { value, kind: ValueKind::String, expires_at: None });
+    let write =
+        RowWrite::Put(Stored { value: value.clone(), kind: ValueKind::String, expires_at: None });
     let step = RowStep { key: key.clone(), written_at: None, write, position };
-    Ok(Pending { position, key, bytes, lowering: Lowering::of_insert(tables, table, &row, step)? })
+    Ok(Pending {
+        position,
+        key,
+        value,
+        bytes,
+        lowering: Lowering::of_insert(tables, table, &row, step)?,
+    })
 }
 
 /// Takes the bundles that run together. It leaves the rows that have to follow one of them, and those beyond the window.
@@ -110,25 +118,28 @@ fn conclude(bundle: &[Pending<'_>], outcome: &Outcome, outcomes: &mut Outcomes) 
     outcomes.extend(bundle.iter().map(|row| (row.position, outcome.clone())));
 }
 
-/// Ends the `waiting` rows whose keys exist, as the `outcomes` of the `sent` ones show. Each would otherwise take a round of its own.
+/// Ends the `waiting` rows that repeat one of the `sent` ones: its key if that exists, or else the whole row. Each would otherwise
+/// take a round of its own.
 fn take_repeats(
     waiting: &mut Vec<Pending<'_>>,
-    sent: &HashMap<usize, Key>,
+    sent: &HashMap<usize, (Key, Bytes)>,
     outcomes: &[(usize, Outcome)],
 ) -> Outcomes {
-    let mut existing = HashSet::<&[u8]>::new();
+    let mut by_key = HashMap::<&[u8], (&Bytes, &Outcome)>::new();
     for (position, outcome) in outcomes {
-        if matches!(outcome, Ok(Ok(_) | Err(Refusal::Duplicate(_)))) {
-            existing.extend(sent.get(position).map(|key| &key[..]));
-        }
+        by_key.extend(sent.get(position).map(|(key, value)| (&key[..], (value, outcome))));
     }
     let mut repeats = Outcomes::new();
     waiting.retain(|row| {
-        let exists = existing.contains(&row.key[..]);
-        if exists {
-            repeats.push((row.position, Ok(Err(Refusal::Duplicate(row.position)))));
-        }
-        !exists
+        let outcome: Outcome = match by_key.get(&row.key[..]).copied() {
+            Some((_, Ok(Ok(_) | Err(Refusal::Duplicate(_))))) => {
+                Ok(Err(Refusal::Duplicate(row.position)))
+            }
+            Some((value, outcome)) if *value == row.value => outcome.clone(),
+            _ => return true,
+        };
+        repeats.push((row.position, outcome));
+        false
     });
     repeats
 }
@@ -154,8 +165,8 @@ impl TableWriter {
             while !waiting.is_empty() {
                 let bundles = next_bundles(&mut waiting);
                 let sent = bundles.iter().flatten().filter(|_| !waiting.is_empty());
-                let sent: HashMap<usize, Key> =
-                    sent.map(|row| (row.position, row.key.clone())).collect();
+                let sent: HashMap<usize, (Key, Bytes)> =
+                    sent.map(|row| (row.position, (row.key.clone(), row.value.clone()))).collect();
                 let first = outcomes.len();
                 self.insert_bundles(tables, bundles, &mut outcomes).await;
                 let mut repeats = take_repeats(&mut waiting, &sent, &outcomes[first..]);
