@@ -329,6 +329,8 @@ fn outline_ignores_quotes_and_comments() {
     ] {
         assert_eq!(StatementKind::of(sql), kind, "{sql}");
     }
+    let hidden = "delete from t -- one row\rwhere id = 1";
+    assert_eq!(split_statements(hidden), [hidden]);
     let text = r#" a ';' ; ; "b;" /* ; */ $$;$$ $1 ; e'\';' -- ;"#;
     assert_eq!(split_statements(text), ["a ';'", r#""b;" /* ; */ $$;$$ $1"#, r"e'\';'"]);
 }

@@ -129,7 +129,7 @@ impl<'t> Iterator for Lexemes<'t> {
             // What does not end is no comment, so that the parser gets to report it.
             let (length, is_blank) = match bytes {
                 [] => return None,
-                [b'-', b'-', ..] => (rest.find('\n').unwrap_or(all), true),
+                [b'-', b'-', ..] => (rest.find(['\n', '\r']).unwrap_or(all), true),
                 [b'/', b'*', ..] => nested_comment(bytes).map_or((all, false), |own| (own, true)),
                 [b'\'' | b'"' | b'`', ..] => (quoted(bytes, 0, false).unwrap_or(all), false),
                 [b'e' | b'E', b'\'', ..] => (quoted(bytes, 1, true).unwrap_or(all), false),
