@@ -1,12 +1,13 @@
 //! Divides input into statements, at each `;` outside of quotes and comments.
 
+use super::session::may_write;
 use crate::failure::Failure;
 use isotherm_types::limits::SQL_BYTES_MAX;
 
 /// Some editors begin a file with this mark.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Where the next byte is. As in the parser, comments do not nest and a backslash is an ordinary character.
+/// Where the next byte is. As in queries, comments do not nest and a backslash is an ordinary character.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum LexState {
     #[default]
@@ -44,6 +45,8 @@ impl LexState {
 pub struct Splitter {
     text: Vec<u8>,
     place: LexState,
+    /// A comment has contained `/*`. In the dialect of writes it then goes on, and may cover any later statement.
+    has_nested_comment: bool,
 }
 
 impl Splitter {
@@ -54,6 +57,8 @@ impl Splitter {
 
     /// Returns the statement that `byte` ends. Fails as soon as a statement is too long.
     pub fn push(&mut self, byte: u8) -> Result<Option<String>, Failure> {
+        self.has_nested_comment |=
+            self.place == LexState::BlockComment && byte == b'*' && self.text.ends_with(b"/");
         self.place = self.place.after(byte);
         if self.place == LexState::Code && byte == b';' {
             return self.take();
@@ -72,11 +77,19 @@ impl Splitter {
 
     /// Ends the statement here; `None` if it is empty.
     pub fn take(&mut self) -> Result<Option<String>, Failure> {
-        let Self { text, .. } = std::mem::take(self);
+        let text = std::mem::take(&mut self.text);
+        self.place = LexState::Code;
         if text.is_empty() || text.starts_with(b"--") {
             return Ok(None);
         }
-        String::from_utf8(text).map(Some).map_err(|_| Failure::usage("the statement is not UTF-8"))
+        let text =
+            String::from_utf8(text).map_err(|_| Failure::usage("the statement is not UTF-8"))?;
+        if self.has_nested_comment && may_write(&text) {
+            return Err(Failure::usage(
+                "a comment contains /*, so this write may be a part of it: remove the inner /*, or use --",
+            ));
+        }
+        Ok(Some(text))
     }
 
     fn is_blank(&self) -> bool {
@@ -120,6 +133,15 @@ mod tests {
     fn open_quote_or_comment_is_left_for_the_parser_to_refuse() {
         assert_eq!(split("a; /* b;"), ["a", "/* b;"]);
         assert_eq!(split("a 'b;"), ["a 'b;"]);
+    }
+
+    #[test]
+    fn write_that_a_nested_comment_may_cover_is_refused() {
+        let mut splitter = Splitter::default();
+        let input = "/* old /* note */ SELECT 1; DROP TABLE t; */";
+        let ended = input.bytes().filter_map(|byte| splitter.push(byte).transpose());
+        assert_eq!(Vec::from_iter(ended.map(|own| own.is_ok())), [true, false]);
+        assert_eq!(split("/* a/b * c */ DROP TABLE t;"), ["DROP TABLE t"]);
     }
 
     #[test]
