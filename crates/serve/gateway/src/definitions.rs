@@ -42,7 +42,7 @@ struct Begun {
     /// The digest of a statement that has to be finished before this one can be planned.
     predecessor: Option<u64>,
     has_work: bool,
-    truncated: Vec<String>,
+    truncated: Vec<Table>,
     notices: Vec<String>,
 }
 
@@ -62,7 +62,13 @@ fn subject(change: &Change) -> (&Table, Access) {
 fn unfinished_check(tables: &Tables, change: &Change) -> Option<u64> {
     let mut names = vec![subject(change).0.name()];
     match change {
-        Change::Drop { .. } => return None,
+        // The keys that a new table has found are its rows only once they have passed its check.
+        Change::Drop { table } => {
+            return match &table.declaration().state {
+                TableState::Validating { statement, before: None } => Some(*statement),
+                _ => None,
+            };
+        }
         Change::CreateCounter { new, .. } | Change::AlterCounter { new, .. } => {
             let counters = new.declaration().counters.iter();
             names.extend(counters.flat_map(|own| own.bound_columns().map(|(table, _)| table)));
@@ -105,7 +111,7 @@ fn begin_change(
             (table.name().to_owned(), Declaration { state, ..table.declaration().clone() })
         }
         Change::Truncate { table } => {
-            begun.truncated.push(table.name().to_owned());
+            begun.truncated.push(table);
             return Ok(());
         }
         Change::CreateCounter { new, counter, .. } | Change::AlterCounter { new, counter, .. } => {
@@ -129,11 +135,11 @@ fn begin_change(
 }
 
 /// Refuses to empty the table of a bound alone, which would stop all writes that the bound limits.
-fn check_truncated(tables: &Tables, names: &[String]) -> Result<(), PgError> {
-    for name in names {
+fn check_truncated(tables: &Tables, truncated: &[Table]) -> Result<(), PgError> {
+    for name in truncated.iter().map(Table::name) {
         let mut dependents = tables.counters_fed_by(name);
         if let Some((_, counter)) =
-            dependents.find(|(table, _)| !names.iter().any(|own| own == table.name()))
+            dependents.find(|(table, _)| !truncated.iter().any(|own| own.name() == table.name()))
         {
             return Err(SqlState::DEPENDENT_OBJECTS_STILL_EXIST.error(format!(
                 "cannot truncate table {name} because the counter {} takes a bound from it: use DELETE",
@@ -202,6 +208,13 @@ fn interruption(error: DefineError) -> GatewayError {
     ClientError::new(ErrorKind::Indeterminate, why).into()
 }
 
+/// The error of a `TRUNCATE` that has begun. Its own code would tell a client that nothing is deleted, or to repeat it.
+fn partly_truncated(error: DefineError) -> DefineError {
+    let DefineError::Statement(error) = error else { return error };
+    let why = format!("TRUNCATE has stopped, and may have deleted rows: {}", error.message);
+    SqlState::STATEMENT_COMPLETION_UNKNOWN.error(why).into()
+}
+
 impl Gateway {
     /// Executes `CREATE`, `ALTER`, `DROP` or `TRUNCATE` for an administrator, and returns the notices. Dropping the future leaves a
     /// safe state, from which the same `text` goes on.
@@ -228,13 +241,16 @@ impl Gateway {
         let definition = definition.map_err(GatewayError::Statement)?;
         sender.audit(AuditKind::Admin, &[("statement", text)]);
         let builds = definition.ddl.tag().ends_with("COUNTER");
+        let drops = definition.ddl.tag().starts_with("DROP");
         let _memory = self.try_reserve(if builds { BUILD_BYTES } else { PAGES_BYTES }, 0)?;
         let (mut begun, mut notices) = (Begun::default(), Vec::new());
         for _ in 0..PREDECESSORS_MAX {
             let mut begin = |tables: &Tables| Ok(definition.begin(tables, &mut begun)?);
             self.writer.change_catalog(&mut begin).await.map_err(failure)?;
             let Some(predecessor) = begun.predecessor else {
-                self.finish_definition(definition.digest, &begun).await.map_err(interruption)?;
+                self.finish_definition(definition.digest, drops, &begun)
+                    .await
+                    .map_err(interruption)?;
                 notices.append(&mut begun.notices);
                 return Ok(notices);
             };
@@ -248,16 +264,32 @@ impl Gateway {
         Err(GatewayError::busy("other statements keep changing the table: try again"))
     }
 
-    async fn finish_definition(&self, digest: u64, begun: &Begun) -> Result<(), DefineError> {
-        if begun.has_work && !self.writer.finish(digest).await? {
+    async fn finish_definition(
+        &self,
+        digest: u64,
+        drops: bool,
+        begun: &Begun,
+    ) -> Result<(), DefineError> {
+        // Clients repeat a statement after 40001, when its name may be that of a new table. Nothing takes back a `DROP`.
+        if begun.has_work && !self.writer.finish(digest).await? && !drops {
             let why = "another statement has completed this one, or taken it back: look at the table, or repeat the statement";
             return Err(SqlState::SERIALIZATION_FAILURE.error(why).into());
         }
-        for name in &begun.truncated {
-            self.writer
-                .delete_rows(name, &KeyRange::all(), &mut |_| ControlFlow::Continue(()))
-                .await?;
+        for table in &begun.truncated {
+            self.truncate_table(table).await.map_err(partly_truncated)?;
         }
+        Ok(())
+    }
+
+    /// Deletes the rows of the `table` that was checked and authorized, and not those of another that has got its name since.
+    async fn truncate_table(&self, table: &Table) -> Result<(), DefineError> {
+        let (name, tables) = (table.name(), self.writer.tables().await?);
+        if tables.writable(name)?.key().shape() != table.key().shape() {
+            let why = format!("another table has got the name {name} meanwhile");
+            return Err(SqlState::SERIALIZATION_FAILURE.error(why).into());
+        }
+        let keys = KeyRange::prefix(&table.key().prefix());
+        self.writer.delete_rows(name, &keys, &mut |_| ControlFlow::Continue(())).await?;
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use isotherm_client::{
     Action, Client, Insert, RowOutcome, ScanOptions, Sql, SqlValue, TransactOptions, Write,
 };
-use isotherm_schema::Tables;
+use isotherm_schema::{Table, TableState, Tables};
 use isotherm_testkit::{ClusterOptions, isotherm_binary};
 use isotherm_types::KeyRange;
 use std::time::Duration;
@@ -208,6 +208,8 @@ async fn statements_that_do_not_fit_old_rows_are_taken_back(client: &Client) {
     assert_fails(client, create, "22P02", "old/2").await;
     client.put("old/2", r#"{"n":-2}"#).await.unwrap();
     run(client, create).await;
+    let tables = Tables::of_settings(&client.admin().declarations().await.unwrap());
+    let mut unchecked = tables.get("old").unwrap().declaration().clone();
     assert_fails(client, "ALTER TABLE old ADD CHECK (n > 0)", "23514", "old/2").await;
     let expiring = Action::put("old/3", r#"{"n":-3}"#).ttl(Duration::from_secs(3600));
     client.execute(expiring, None).await.unwrap();
@@ -222,6 +224,16 @@ async fn statements_that_do_not_fit_old_rows_are_taken_back(client: &Client) {
     run(client, "INSERT INTO old VALUES ('1', 1)").await;
     run(client, "DROP TABLE old").await;
     assert_eq!(keys(client, "old/").await, ["old/2/note"]);
+
+    // The state that an interrupted CREATE TABLE leaves over keys that are not its rows.
+    client.put("old/4", r#"{"n":0.5}"#).await.unwrap();
+    let digest = Tables::of_settings(&client.admin().declarations().await.unwrap()).digest();
+    unchecked.state = TableState::Validating { statement: 1, before: None };
+    let changes = vec![("old".to_owned(), Table::of(unchecked).unwrap().to_string())];
+    client.admin().change_tables(digest, changes).await.unwrap();
+    run(client, "DROP TABLE IF EXISTS old").await;
+    assert_eq!(keys(client, "old/").await, ["old/2/note", "old/4"]);
+    client.delete("old/4").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

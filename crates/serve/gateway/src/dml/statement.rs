@@ -257,10 +257,14 @@ impl Call<'_> {
         block.iter().try_for_each(|block| block.admit_definition(sql, tag))?;
         drop(progress.begin_commit()?);
         progress.begin_definition();
-        let defining = gateway.define(sql, zone.as_deref(), namespace, sender);
+        // A cancel drops this at any step, so the definition does not count as ended then.
+        let defining = async {
+            let outcome = gateway.define(sql, zone.as_deref(), namespace, sender).await;
+            progress.end_definition(outcome.is_ok());
+            outcome
+        };
         let outcome = gateway.listed(sql, sender, defining).await;
-        progress.end_definition(outcome.is_ok());
-        let mut notices = outcome?;
+        let mut notices = outcome.map_err(|error| with_note(error, progress.note()))?;
         notices.extend(block.as_mut().map(|block| block.note_definition(tag)));
         Ok(Written { command: tag, tag: tag.to_owned(), notices, ..Written::default() })
     }
