@@ -8,7 +8,7 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::request::{Access, UsesData};
 use crate::table_writes::time_of;
-use isotherm_client::{ClientError, ErrorKind};
+use isotherm_client::{ErrorKind, ScanOptions};
 use isotherm_net::{AuditKind, Role};
 use isotherm_pgtypes::{PgError, SqlState, Zone};
 use isotherm_plan::value::Time;
@@ -50,7 +50,7 @@ struct Begun {
 fn subject(change: &Change) -> (&Table, Access) {
     match change {
         Change::Drop { table } | Change::Truncate { table } => (table, Access::Write),
-        Change::Create { table: old }
+        Change::Create { table: old, .. }
         | Change::Alter { old, .. }
         | Change::CreateCounter { old, .. }
         | Change::AlterCounter { old, .. }
@@ -90,7 +90,7 @@ fn begin_change(
 ) -> Result<(), PgError> {
     let validating = |before| TableState::Validating { statement, before };
     let (name, declaration) = match change {
-        Change::Create { table } => (
+        Change::Create { table, .. } => (
             table.name().to_owned(),
             Declaration { state: validating(None), ..table.declaration().clone() },
         ),
@@ -195,6 +195,10 @@ impl Definition<'_> {
 fn failure(error: DefineError) -> GatewayError {
     match error {
         DefineError::Statement(error) => GatewayError::Statement(error),
+        DefineError::Failed(error) if error.kind == ErrorKind::Indeterminate => {
+            let why = format!("it is unknown whether the statement has taken effect: {error}");
+            GatewayError::Statement(SqlState::STATEMENT_COMPLETION_UNKNOWN.error(why))
+        }
         DefineError::Failed(error) => GatewayError::Failed(error),
     }
 }
@@ -205,7 +209,7 @@ fn interruption(error: DefineError) -> GatewayError {
     let why = format!(
         "the statement has begun, and is completed when you repeat it with the same text: {error}"
     );
-    ClientError::new(ErrorKind::Indeterminate, why).into()
+    GatewayError::Statement(SqlState::STATEMENT_COMPLETION_UNKNOWN.error(why))
 }
 
 /// The error of a `TRUNCATE` that has begun. Its own code would tell a client that nothing is deleted, or to repeat it.
@@ -243,6 +247,9 @@ impl Gateway {
         let builds = definition.ddl.tag().ends_with("COUNTER");
         let drops = definition.ddl.tag().starts_with("DROP");
         let _memory = self.try_reserve(if builds { BUILD_BYTES } else { PAGES_BYTES }, 0)?;
+        if definition.ddl.tag() == "CREATE TABLE" {
+            self.check_keys_are_free(&definition).await?;
+        }
         let (mut begun, mut notices) = (Begun::default(), Vec::new());
         for _ in 0..PREDECESSORS_MAX {
             let mut begin = |tables: &Tables| Ok(definition.begin(tables, &mut begun)?);
@@ -262,6 +269,38 @@ impl Gateway {
             }
         }
         Err(GatewayError::busy("other statements keep changing the table: try again"))
+    }
+
+    /// Refuses a new table that would take over keys without being told to. `DROP TABLE` would delete them.
+    async fn check_keys_are_free(&self, definition: &Definition<'_>) -> Result<(), GatewayError> {
+        let tables = self.writer.tables().await?;
+        // The first step plans again, and reports the errors.
+        let plan = definition.ddl.plan(&tables, definition.now, &definition.zone);
+        let Some(Change::Create { table, adopts: false }) = plan.unwrap_or_default().changes.pop()
+        else {
+            return Ok(());
+        };
+        let span = KeyRange::prefix(&table.key().prefix());
+        Authorized::new(Defines(vec![(Access::Read, span.clone())]), definition.sender)?;
+        let mut scan =
+            self.client.scan(ScanOptions { span, keys_only: true, ..ScanOptions::default() });
+        while let Some(page) = scan.next_page().await? {
+            let Some(at) = page.rows.iter().position(|(key, _)| table.has_key(key)) else {
+                continue;
+            };
+            // Another statement may have created the table meanwhile, and its rows are no obstacle.
+            if self.writer.tables().await?.get(table.name()).is_some() {
+                break;
+            }
+            let why = format!(
+                "the key {} would become a row of \"{}\", which DROP TABLE deletes: choose another name, or add WITH (key = '{}') to take over such keys",
+                page.rows[at].0.escape_ascii(),
+                table.name(),
+                table.key().to_string().replace('\'', "''")
+            );
+            return Err(GatewayError::Statement(SqlState::DUPLICATE_TABLE.error(why)));
+        }
+        Ok(())
     }
 
     async fn finish_definition(

@@ -205,6 +205,8 @@ async fn statements_that_do_not_fit_old_rows_are_taken_back(client: &Client) {
     let rows = [("old/1", r#"{"n":1}"#), ("old/2", r#"{"n":0.5}"#), ("old/2/note", "text")];
     client.batch(rows.map(|(key, value)| Write::put(key, value)).into()).await.unwrap();
     let create = "CREATE TABLE old (id text PRIMARY KEY, n bigint)";
+    assert_fails(client, create, "42P07", "WITH (key = 'old/{id}')").await;
+    let create = &format!("{create} WITH (key = 'old/{{id}}')");
     assert_fails(client, create, "22P02", "old/2").await;
     client.put("old/2", r#"{"n":-2}"#).await.unwrap();
     run(client, create).await;

@@ -193,7 +193,9 @@ impl Planner<'_> {
         for (own, condition) in checks {
             self.add_check(name, &mut declaration, own, &condition)?;
         }
-        self.plan.changes.push(Change::Create { table: checked(name, declaration)? });
+        self.plan
+            .changes
+            .push(Change::Create { table: checked(name, declaration)?, adopts: new.key.is_some() });
         Ok(())
     }
 }

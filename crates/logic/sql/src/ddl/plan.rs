@@ -12,8 +12,8 @@ pub(super) type Result<T> = std::result::Result<T, PgError>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, clippy::large_enum_variant)]
 pub enum Change {
-    /// Keys of its pattern can exist already, and their rows have to fit.
-    Create { table: Table },
+    /// Only if it `adopts` them may keys of its pattern exist already, and then their rows have to fit.
+    Create { table: Table, adopts: bool },
     /// A rename, if the names differ. If it `validates`, the stored rows have to fit the new declaration.
     Alter { old: Table, new: Table, validates: bool },
     /// Its rows and its counters go too.

@@ -44,7 +44,7 @@ impl Catalog {
         let (setting, mut words) = (|table: &Table| format!("table.{}", table.name()), Vec::new());
         for change in &plan.changes {
             let (word, old, new) = match change {
-                Change::Create { table } => ("create", None, Some(table)),
+                Change::Create { table, .. } => ("create", None, Some(table)),
                 Change::Alter { old, new, validates: true } => ("validate", Some(old), Some(new)),
                 Change::Alter { old, new, .. } => ("alter", Some(old), Some(new)),
                 Change::Drop { table } => ("drop", Some(table), None),

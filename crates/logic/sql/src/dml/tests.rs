@@ -53,7 +53,7 @@ impl Database {
         for sql in TABLES {
             let plan = Ddl::parse(sql)
                 .and_then(|own| own.plan(&Tables::default(), now(), &Zone::default()));
-            let Some(Change::Create { table }) = plan.expect(sql).changes.pop() else {
+            let Some(Change::Create { table, .. }) = plan.expect(sql).changes.pop() else {
                 panic!("{sql}")
             };
             settings.insert(format!("table.{}", table.name()), table.to_string());

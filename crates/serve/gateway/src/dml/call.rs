@@ -82,6 +82,20 @@ pub(super) fn with_note(mut error: GatewayError, note: Option<String>) -> Gatewa
     error
 }
 
+/// The error of a statement that may have committed parts. After one it is no 40001, which makes frameworks repeat all of it.
+pub(super) fn after_parts(setback: Setback, progress: &Progress) -> GatewayError {
+    let error = match GatewayError::from(setback) {
+        GatewayError::Statement(error)
+            if error.state == SqlState::SERIALIZATION_FAILURE && progress.rows() > 0 =>
+        {
+            let why = error.message.trim_end_matches(": repeat the transaction");
+            GatewayError::Statement(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE.error(why))
+        }
+        other => other,
+    };
+    with_note(error, progress.note())
+}
+
 /// Whether the rows of a table that were made by the `old` declarations mean the same by the `new` ones. A leader tests their
 /// constraints itself, and their counters are added at the commit.
 pub(super) fn has_same_rows(table: &str, old: &Tables, new: &Tables) -> bool {

@@ -1,7 +1,7 @@
 //! `COPY FROM`: rows that a front end has decoded.
 
 use super::block::Block;
-use super::call::{Call, Setback, with_note};
+use super::call::{Call, Setback, after_parts};
 use super::draft::{Candidates, Draft, Reading, Run};
 use super::options::{WriteOptions, Written};
 use super::parts::{PART_BYTES, PART_ROWS, Parts};
@@ -81,7 +81,7 @@ impl CopyIn {
     ) -> BoxFuture<'_, Result<(), GatewayError>> {
         Box::pin(async move {
             let outcome = self.take_rows(rows).await;
-            outcome.map_err(|own| with_note(own.into(), self.options.progress.note()))
+            outcome.map_err(|own| after_parts(own, &self.options.progress))
         })
     }
 
@@ -115,7 +115,7 @@ impl CopyIn {
     ) -> BoxFuture<'_, Result<Written, GatewayError>> {
         Box::pin(async move {
             let outcome = self.write_rest(block).await;
-            outcome.map_err(|own| with_note(own.into(), self.options.progress.note()))
+            outcome.map_err(|own| after_parts(own, &self.options.progress))
         })
     }
 

@@ -1,7 +1,7 @@
 //! Runs one statement that writes: by itself, or in a block.
 
 use super::block::Block;
-use super::call::{Attempts, Call, Setback, fail, with_note};
+use super::call::{Attempts, Call, Setback, after_parts, fail, with_note};
 use super::draft::{Candidates, Draft, INLINE_ROWS, Reading, Run};
 use super::options::{WriteOptions, Written};
 use super::parts::Parts;
@@ -234,7 +234,7 @@ impl Bound<'_> {
                 Ok(written) => return Ok(written),
                 // Another attempt would change the rows of the committed parts again.
                 Err(setback) if block.is_none() && options.progress.rows() > 0 => {
-                    return Err(with_note(setback.into(), options.progress.note()));
+                    return Err(after_parts(setback, &options.progress));
                 }
                 Err(Setback::Refused(_)) if self.call.newer_tables(&tables).await.is_some() => {
                     Setback::Outdated
