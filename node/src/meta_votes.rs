@@ -66,7 +66,7 @@ impl MetaVotes {
     }
 }
 
-/// Ends when so many `answers` of the other voters are for `leadership` that they form a quorum with its member.
+/// Ends when the `answers` of the other voters that are for `leadership` form a quorum with its member.
 async fn quorum_for(leadership: MetaVote, answers: FuturesUnordered<oneshot::Receiver<MetaVote>>) {
     let needed = answers.len().div_ceil(2);
     let agrees = move |vote: &MetaVote| *vote == leadership || fault!(AnyVoteConfirms);

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from isotherm_client import Client, RowOutcome
 
 Row = dict[str, Any]
-# So many of the longest ids fit into the parameters of a statement.
+# This number of the longest ids fits into the parameters of a statement.
 IDS_AT_ONCE = 50
 
 

@@ -48,7 +48,7 @@ fn check_changes(
         return Err(invalid(format!("a cluster has at most {TABLES_MAX} tables: drop one first")));
     }
     let after = Tables::of_settings(&declared);
-    // Those of `isotherm table create` may overlap others, which can still be altered and renamed.
+    // The tables of `isotherm table create` may overlap others, which can still be altered and renamed.
     let was_declared = |table: &Table| {
         let is_former = |old: &Table| old.name() == table.name() || after.get(old.name()).is_none();
         before.iter().any(|old| old.key().shape() == table.key().shape() && is_former(old))

@@ -238,7 +238,7 @@ proptest! {
         patterns in prop::array::uniform2("t/[ab]{0,2}\\{x\\}(/[ab]{0,2}(\\{y\\})?)?"),
     ) {
         let [one, other] = patterns.map(|own| strict(&own, &[]));
-        let parts = ["a", "b", "aa", "ab", "ba", "bb", "aaa", "aba", "baa", "bba"];
+        let parts = ["a", "b", "aa", "ab", "bab", "bb", "aaa", "aba", "baa", "bba"];
         let key = |pattern: &KeyPattern, at: usize| pattern.key([parts[at / 10], parts[at % 10]].iter());
         let is_shared = (0..100).any(|at| other.has_key(&key(one.key(), at)));
         prop_assert_eq!(one.key().overlaps(other.key()), is_shared);

@@ -21,7 +21,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A longer statement has so many values that they are computed on another thread.
+/// The values of a longer statement are computed on another thread.
 const INLINE_TEXT_BYTES: usize = 2 << 10;
 
 /// The time by the clock of this node. A timestamp would cost each `INSERT` a round trip.

@@ -13,12 +13,12 @@ mod kv;
 mod kv_convert;
 mod lists;
 mod live;
-mod portions;
 mod query;
 mod refusal;
 mod routed;
 #[cfg(test)]
 mod size_tests;
+mod sub_batches;
 mod throttle;
 mod transact;
 mod transact_many;

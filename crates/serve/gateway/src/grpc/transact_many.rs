@@ -4,8 +4,8 @@ use super::admission::AdmittedCall;
 use super::call::authorize_converted;
 use super::deadline;
 use super::lists::{OP_BYTES, TRANSACTION_BYTES};
-use super::portions::{Member, Outcome, portions};
 use super::refusal::{failure_of, invalid, refused};
+use super::sub_batches::{Member, Outcome, sub_batches};
 use super::transact::{self, ResponseBudget};
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
@@ -87,7 +87,7 @@ impl Transactions {
     fn begin(self, gateway: &Gateway) -> Running<'_> {
         let Self { all, charges, admission } = self;
         let (sender, outcomes) = mpsc::unbounded_channel();
-        let work = portions(gateway, &admission, all, &sender);
+        let work = sub_batches(gateway, &admission, all, &sender);
         Running { work, outcomes, admission, charges, ended: 0, overloaded: 0 }
     }
 
@@ -164,7 +164,7 @@ impl Running<'_> {
             tokio::select! {
                 biased;
                 Some(known) = self.outcomes.recv() => break known,
-                portion = self.work.next() => if portion.is_none() && self.outcomes.is_empty() {
+                sub_batch = self.work.next() => if sub_batch.is_none() && self.outcomes.is_empty() {
                     return None;
                 },
             }

@@ -1,4 +1,4 @@
-//! Runs the transactions of a request in portions: neighbours with about one deadline, which the client of the node sends together.
+//! Runs the transactions of a request in sub-batches: neighbours with about one deadline, which the client of the node sends together.
 
 use super::admission::AdmittedCall;
 use super::refusal::failure_of;
@@ -19,12 +19,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tonic::Status;
 
-/// The portions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
+/// The sub-batches of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
 const WINDOW_DIVISOR: usize = 8;
-/// A portion that runs for longer may be waiting for a key or a range, so it leaves the window to others.
+/// A sub-batch that runs for longer may be waiting for a key or a range, so it leaves the window to others.
 const WINDOW_TIME: Duration = Duration::from_millis(500);
-/// The most memory of a portion, which is that of about 1,500 events. It takes at most half of the window.
-const PORTION_BYTES_MAX: usize = 4 << 20;
+/// The most memory of a sub-batch, which is that of about 1,500 events. It takes at most half of the window.
+const SUB_BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// A transaction of a request.
 pub(super) struct Member {
@@ -32,7 +32,7 @@ pub(super) struct Member {
     pub deadline: Option<Instant>,
     /// The memory that the call has taken for it.
     pub bytes: usize,
-    /// The part of `bytes` that is freed only when its portion ends.
+    /// The part of `bytes` that is freed only when its sub-batch ends.
     pub kept_bytes: usize,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Outcome {
 }
 
 #[derive(Default)]
-struct Portion {
+struct SubBatch {
     /// For each of `requests`: its position, and whether it skips its results.
     members: Vec<(usize, bool)>,
     requests: Vec<Authorized<Transact>>,
@@ -56,7 +56,7 @@ struct Portion {
 }
 
 /// The work of `all` transactions of a call, which sends their outcomes to `ended`.
-pub(super) fn portions<'a>(
+pub(super) fn sub_batches<'a>(
     gateway: &'a Gateway,
     call: &AdmittedCall,
     all: Vec<Member>,
@@ -65,13 +65,13 @@ pub(super) fn portions<'a>(
     let window_bytes = (gateway.memory_plan().bytes(Pool::Requests) / WINDOW_DIVISOR).max(1);
     let needs_window = all.iter().map(|one| one.bytes).sum::<usize>() > window_bytes;
     let window = needs_window.then(|| Arc::new(Semaphore::new(window_bytes)));
-    let portions = divide(all, PORTION_BYTES_MAX.min(window_bytes / 2), ended);
-    Concurrent::from_iter(portions.into_iter().map(|portion| {
-        let Portion { deadlines, bytes, kept_bytes, .. } = portion;
+    let sub_batches = divide(all, SUB_BATCH_BYTES_MAX.min(window_bytes / 2), ended);
+    Concurrent::from_iter(sub_batches.into_iter().map(|sub_batch| {
+        let SubBatch { deadlines, bytes, kept_bytes, .. } = sub_batch;
         let deadline = deadlines.map(|(earliest, _)| earliest);
         let (memory, ended) = (call.memory.clone(), ended.clone());
         let work = async move {
-            portion.run(gateway, ended).await;
+            sub_batch.run(gateway, ended).await;
             memory.lock().release(kept_bytes);
         };
         let work = with_caller(call.origin.clone(), deadline, work).boxed();
@@ -87,8 +87,8 @@ fn divide(
     all: Vec<Member>,
     bytes_max: usize,
     ended: &mpsc::UnboundedSender<Outcome>,
-) -> Vec<Portion> {
-    let (mut portions, mut open, now) = (Vec::new(), Portion::default(), Instant::now());
+) -> Vec<SubBatch> {
+    let (mut sub_batches, mut open, now) = (Vec::new(), SubBatch::default(), Instant::now());
     for (at, Member { request, deadline, bytes, kept_bytes }) in all.into_iter().enumerate() {
         let request = match request {
             Ok(request) => request,
@@ -99,27 +99,27 @@ fn divide(
         };
         let fits = open.bytes + bytes <= bytes_max && open.suits(deadline, now);
         // The values that transactions return have to be taken one by one, or they would add up.
-        let portion = if request.get().actions.iter().any(Action::may_return_value) {
-            let last = portions.len();
-            portions.push(Portion::default());
-            &mut portions[last]
+        let sub_batch = if request.get().actions.iter().any(Action::may_return_value) {
+            let last = sub_batches.len();
+            sub_batches.push(SubBatch::default());
+            &mut sub_batches[last]
         } else {
             if !fits && !open.requests.is_empty() {
-                portions.push(std::mem::take(&mut open));
+                sub_batches.push(std::mem::take(&mut open));
             }
             &mut open
         };
-        portion.members.push((at, request.get().skip_results));
-        portion.requests.push(request);
-        portion.deadlines = deadline.map(|deadline| portion.deadlines_with(deadline));
-        (portion.bytes, portion.kept_bytes) =
-            (portion.bytes + bytes, portion.kept_bytes + kept_bytes);
+        sub_batch.members.push((at, request.get().skip_results));
+        sub_batch.requests.push(request);
+        sub_batch.deadlines = deadline.map(|deadline| sub_batch.deadlines_with(deadline));
+        (sub_batch.bytes, sub_batch.kept_bytes) =
+            (sub_batch.bytes + bytes, sub_batch.kept_bytes + kept_bytes);
     }
-    portions.extend(Some(open).filter(|last| !last.requests.is_empty()));
-    portions
+    sub_batches.extend(Some(open).filter(|last| !last.requests.is_empty()));
+    sub_batches
 }
 
-impl Portion {
+impl SubBatch {
     fn deadlines_with(&self, more: Instant) -> (Instant, Instant) {
         let (earliest, latest) = self.deadlines.unwrap_or((more, more));
         (earliest.min(more), latest.max(more))
@@ -192,7 +192,7 @@ mod tests {
         all.extend([3600, 3500, 3000].map(|seconds| put(Some(now + Duration::from_secs(seconds)))));
         let (sender, mut refused) = mpsc::unbounded_channel();
         let positions =
-            |portion: Portion| Vec::from_iter(portion.members.iter().map(|(at, _)| *at));
+            |sub_batch: SubBatch| Vec::from_iter(sub_batch.members.iter().map(|(at, _)| *at));
         let found = Vec::from_iter(divide(all, 3, &sender).into_iter().map(positions));
         assert_eq!(found, [vec![0, 2, 3], vec![5], vec![4, 6], vec![7, 8], vec![9]]);
         assert_eq!(refused.try_recv().map(|one| one.at), Ok(1));
