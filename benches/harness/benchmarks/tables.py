@@ -193,10 +193,11 @@ def searches(run: Run) -> Iterator[Variant]:
         counts.sample()
         return {"rows read, %": 100 * counts.increase(stored.ROWS[0]) / count, "time of the command, ms": ms}
 
-    # The first searches make the nodes store the column with its filters.
+    # The first searches make the nodes store the column, and the next one computes its filters.
     turn()
     turn()
     stored.wait(run, cluster)
+    turn()
     yield Variant(f"a repeated search for one id among {count:,}", turn)
 
 

@@ -39,12 +39,12 @@ def release_abandoned(db: Client, customer: str, month: str, older_than: datetim
 
 
 def change(db: Client, event: Event, update: str, *parameters: Parameter) -> Row:
-    """Returns the row after the update, or no columns if there is no row or the month has refused the update."""
+    """Tries the update, and returns the row as it is then, or no columns if there is none."""
     key = (event.customer, event.month, event.id)
     try:
         db.execute(f"{update} AND {EVENT}", *key, *parameters)
     except NotAppliedError as error:
-        if error.sqlstate == "23514" and str(error).startswith('counter "event_writes"'):
-            return {}
-        raise
+        is_closed = error.sqlstate == "23514" and str(error).startswith('counter "event_writes"')
+        if not is_closed:
+            raise
     return next(iter(db.query(f"SELECT * FROM events WHERE {EVENT}", *key).records()), {})

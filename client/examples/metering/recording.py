@@ -10,6 +10,7 @@ from isotherm_client import Client, RowOutcome
 Row = dict[str, Any]
 # This number of the longest ids fits into the parameters of a statement.
 IDS_AT_ONCE = 50
+EXPIRED = "SELECT 1 FROM months WHERE customer = $1 AND month = $2 AND is_expired"
 
 
 @dataclass(frozen=True)
@@ -106,10 +107,10 @@ def stored_answers(db: Client, events: Sequence[Event]) -> dict[Event, Answer]:
             listed = ", ".join(f"${number + 3}" for number in range(len(ids)))
             sql = f"SELECT * FROM events WHERE customer = $1 AND month = $2 AND id IN ({listed})"
             rows |= {row["id"]: row for row in db.query(sql, *month, *ids).records(floats=True)}
+        # This is read after the rows, so "late" is never said of an event that was billed and then deleted.
+        is_expired = any(event.id not in rows for event in own) and db.query(EXPIRED, *month).rows
         for event in own:
             if (row := rows.get(event.id)) is None:
-                # This is read after the rows, so "late" is never said of an event that was billed and then deleted.
-                [(is_expired,)] = db.query("SELECT is_expired FROM months WHERE customer = $1 AND month = $2", *month).rows
                 answers[event] = Answer("expired" if is_expired else "late")
             elif (row["feature"], row["units"], row["sent"]) == (event.feature, event.units, event.sent):
                 answers[event] = Answer(row["state"], row["refused_by"], row["remaining"])
