@@ -133,7 +133,7 @@ jdbc() {
 }
 
 pgx() {
-    has go && GO111MODULE=off GOPATH="${GOPATH:-}:/usr/share/gocode" go list github.com/jackc/pgx/v4 >/dev/null 2>&1 ||
+    GO111MODULE=off GOPATH="${GOPATH:-}:/usr/share/gocode" go list github.com/jackc/pgx/v4 >/dev/null 2>&1 ||
         debian golang-go golang-github-jackc-pgx-v4-dev
 }
 
