@@ -44,7 +44,7 @@ async fn probe_unchanged(
 ) -> Result<(), String> {
     let mut why = "no response".to_owned();
     while Instant::now() < deadline {
-        let write = client.cas(first_key(range), Some("probe".into()), "probe");
+        let write = client.cas(probed_key(range), Some("probe".into()), "probe");
         match timeout_at(deadline.into(), write).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(error)) => why = error.to_string(),
@@ -55,9 +55,11 @@ async fn probe_unchanged(
     Err(format!("{} accepted no write in time after healing: {why}", range.descriptor.id))
 }
 
-fn first_key(range: &RangeLocation) -> Key {
-    let start = range.descriptor.span.start();
-    if start.is_empty() { Key::from_static(&[0]) } else { start.clone() }
+/// A key of the range. It has empty parts if it can, because a declared table would refuse the probe as a row.
+fn probed_key(range: &RangeLocation) -> Key {
+    let span = &range.descriptor.span;
+    let key = [&span.start()[..], b"\0//"].concat();
+    if span.contains(&key) { key.into() } else { span.start().clone() }
 }
 
 /// Undoes drains and decommissions and disables the scheduler, so that the ranges do not change during
@@ -187,7 +189,7 @@ async fn list(client: &Client, deadline: Instant) -> Result<Vec<RangeLocation>, 
 
 /// Checks that the range accepts writes, by a put to its first key. A workload may use that key, but has ended.
 async fn probe(client: &Client, range: &RangeLocation, deadline: Instant) -> Result<(), String> {
-    let key = first_key(range);
+    let key = probed_key(range);
     loop {
         match client.put(key.clone(), "probe").await {
             Ok(_) => return Ok(()),
