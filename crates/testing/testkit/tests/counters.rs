@@ -272,10 +272,12 @@ async fn user_of_one_customer_meets_its_quota_and_cannot_change_it() {
     run(all, "INSERT INTO quotas VALUES ('acme', 'search', 10), ('bolt', 'search', 10)").await;
     assert_eq!(insert(ann, "acme", &[("a", 7), ("b", 7)]).await, ["stored", "3 remain"]);
     let foreign = "INSERT INTO events VALUES ('bolt', '03', 'a', 'search', 1)";
-    assert_fails(ann, foreign, "42501", "do not allow").await;
+    // A denial is the same error as in every other call, and has no SQLSTATE.
+    let denial = async |sql: &str| ann.execute_sql(sql).await.err().expect("a denial").message;
+    assert!(denial(foreign).await.contains("do not allow"));
     assert_eq!(answer(ann, "SELECT units FROM used WHERE customer = 'acme'").await, "7");
     assert!(ann.query("SELECT units FROM used").await.is_err());
-    assert_fails(ann, "ALTER COUNTER used SUM (units)", "42501", "admin").await;
+    assert!(denial("ALTER COUNTER used SUM (units)").await.contains("the role admin"));
     let digest = Tables::of_settings(&all.admin().declarations().await.unwrap()).digest();
     let raise = || vec![Action::put("events/acme/~//used.1/search", r#"{"count":1,"count1":0}"#)];
     for options in [TransactOptions::default(), TransactOptions::default().lowered_by(digest)] {

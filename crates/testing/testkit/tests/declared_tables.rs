@@ -105,7 +105,8 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
     );
     let checked = operator.run("table check events -o json");
     let misfit = json!({"key": "usage/odd/2026-03/event/1", "column": "units", "expected": "bigint", "value": "0.5"});
-    let report = json!({"rows": 12001, "bad_rows": 1, "other_keys": 3, "misfits": [misfit]});
+    let report =
+        json!({"rows": 12001, "bad_rows": 1, "other_keys": 3, "misfits": [misfit], "counters": []});
     assert_eq!((checked.code, checked.json()), (6, report));
     operator.ok("table alter events --column units:numeric --drop-column sent");
     operator.ok("table check events");

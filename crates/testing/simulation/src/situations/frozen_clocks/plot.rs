@@ -84,6 +84,12 @@ impl Plot {
         let (stale, fresh) = (nodes[0], nodes[1]);
         let primary = lead(&nodes, PRIMARY, stale).await?;
         let other = lead(&nodes, OTHER, fresh).await?;
+        if self == Self::Provisional {
+            // The first entries of a leadership are not provisional, and the followers are to have checked this issuer before.
+            for _ in 0..8 {
+                history.write(&primary, &[PRIMARY]).await.context("no write before the cut")?;
+            }
+        }
         // A transfer causes a heartbeat, so the next ones would come at the same moments of each attempt.
         sleep(Duration::from_millis(rng.u64(..HEARTBEAT_MS))).await;
         let old = Leaders::new(cluster.client.clone()).of_meta().await.context("no meta leader")?;
