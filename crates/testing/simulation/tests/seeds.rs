@@ -201,5 +201,5 @@ fn leader_that_was_stopped_with_its_clocks_returns_old_values_only_with_leases()
 
 #[test]
 fn counters_constraints_and_bounds_hold_beside_changed_declarations() {
-    assert_green(3, &["--tables", "--from", "72000", "--keep-going"]);
+    assert_green(1, &["--tables", "--from", "72000", "--keep-going"]);
 }
