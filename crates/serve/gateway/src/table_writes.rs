@@ -181,7 +181,7 @@ impl Gateway {
             };
             let is_outdated = failure.is_none() && outcomes.iter().any(Option::is_none);
             waiting.retain(|at| is_open(&outcomes[*at]));
-            if waiting.is_empty() {
+            if waiting.is_empty() && failure.is_none() {
                 break;
             }
             match self.newest_tables().await {
