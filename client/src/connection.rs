@@ -364,7 +364,7 @@ impl Connection {
             Ok(link) => tokio::select! {
                 biased;
                 sent = link.send(d.id.get(), d.epoch.version, timeout, attempts.age(started), wanted, body) => sent,
-                lost = self.until_replaced(route, node, attempts.is_first()) => Err(lost),
+                lost = self.until_replaced(route, node, attempts.age(started)) => Err(lost),
             },
             Err(why) => Err(NoResponse::new(why.clone())),
         };

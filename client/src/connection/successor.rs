@@ -11,14 +11,16 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
 impl Connection {
     /// Ends when the node of this client knows that `node` has fallen silent and has a successor, to which `route` then leads.
-    /// Only an attempt that `is_first` ends in this way: a replica with an outdated view could otherwise end all of them.
+    /// A hint or a refreshed route can lead back to that node, so this holds for every attempt of a request whose `age` is below
+    /// the time limit of one. A replica with an outdated view could otherwise end all attempts.
     pub(super) async fn until_replaced(
         &self,
         route: &Route,
         node: NodeId,
-        is_first: bool,
+        age: Duration,
     ) -> NoResponse {
-        let Some(local) = self.local.get().filter(|local| is_first && local.id() != node) else {
+        let is_early = age < self.options.attempt_timeout;
+        let Some(local) = self.local.get().filter(|local| is_early && local.id() != node) else {
             return std::future::pending().await;
         };
         let mut pause = FIRST_PAUSE;
