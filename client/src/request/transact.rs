@@ -28,9 +28,8 @@ pub struct TransactOptions {
     /// Return as soon as the transaction is committed, with [`ActionResult::Forgotten`] for every action. Saves a round
     /// of replication if the keys are in several ranges.
     pub skip_results: bool,
-    /// How the leader checks the transaction against the declared tables. Not a stable API.
-    #[doc(hidden)]
-    pub mark: Mark,
+    /// How the leader checks the transaction against the declared tables.
+    pub(crate) mark: Mark,
 }
 
 impl TransactOptions {
