@@ -92,7 +92,9 @@ fn only_sets_and_deletes_fill_a_bulk_step_which_needs_a_newer_version() {
         (prepare(2001, "GETDEL a"), None),
         (resolve(1000), Some(9)),
         (resolve(10_000), Some(10)),
-        (resolve(10_001), None),
+        // A write by table may have more keys.
+        (resolve(10_001), Some(13)),
+        (resolve(50_001), None),
     ] {
         let parsed = parse::requests(&request.split(' ').collect::<Vec<_>>(), Timestamp::ZERO);
         let found = parsed[0].is_well_formed().then(|| parsed[0].since().0);
