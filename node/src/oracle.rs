@@ -323,7 +323,8 @@ impl Task {
                         if let Err(error) = newest.admit(generation) {
                             break error;
                         }
-                        self.declarations.learn_with_timestamps(response.tables.take(), Timestamp(end.saturating_sub(1)));
+                        let declared = response.tables.take().map(|own| (own.settings.into_iter().collect(), own.are_enforced));
+                        self.declarations.learn_with_timestamps(declared, Timestamp(end.saturating_sub(1)));
                         if self.follow_handover(&response).await {
                             return self.carry_over(in_flight);
                         }

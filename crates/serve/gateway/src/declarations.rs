@@ -2,15 +2,12 @@
 
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
-use crate::execute::Gateway;
 use crate::request::Searched;
 use isotherm_client::ErrorKind;
-use isotherm_pgtypes::SqlState;
-use isotherm_proto::internal::DeclaredTables;
 use isotherm_schema::Tables;
 use isotherm_sql::Statement;
 use isotherm_transport::Principal;
-use isotherm_types::{ClusterVersion, KeyRange, Timestamp, fault};
+use isotherm_types::{KeyRange, Timestamp, fault};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,8 +16,6 @@ use tokio::sync::watch;
 
 /// Several heartbeats take less.
 const LEARNED_WITHIN: Duration = Duration::from_secs(3);
-/// How long a node waits for a timestamp that only brings the declarations.
-const TIMESTAMP_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 struct Known {
@@ -56,9 +51,14 @@ impl Declarations {
         is_current
     }
 
-    /// Takes a response of the oracle whose newest timestamp is `last`, before any of them is used.
-    pub fn learn_with_timestamps(&self, declared: Option<DeclaredTables>, last: Timestamp) {
-        if let Some(DeclaredTables { settings, are_enforced }) = declared {
+    /// Takes a response of the oracle whose newest timestamp is `last`, before any of them is used. `declared` has its
+    /// settings that declare tables, and whether they are enforced.
+    pub fn learn_with_timestamps(
+        &self,
+        declared: Option<(BTreeMap<String, String>, bool)>,
+        last: Timestamp,
+    ) {
+        if let Some((settings, are_enforced)) = declared {
             let tables = Arc::new(Tables::of_settings(&settings));
             self.known.send_if_modified(|known| {
                 let is_kept = known.as_ref().is_some_and(|old| {
@@ -82,11 +82,16 @@ impl Declarations {
         known.as_ref().filter(|known| known.are_enforced).map(|known| known.tables.clone())
     }
 
+    /// Whether the oracle has told it of a timestamp from `at` on.
+    pub(crate) fn has_heard_of(&self, at: Timestamp) -> bool {
+        self.through.load(Ordering::Acquire) >= at.get()
+    }
+
     /// The enforced tables, if they are at least as new as `at`.
-    fn enforced_at(&self, at: Timestamp) -> Option<Arc<Tables>> {
+    pub(crate) fn enforced_at(&self, at: Timestamp) -> Option<Arc<Tables>> {
         // No change can come between these two, because it needs the lock.
         let known = self.known.borrow();
-        let is_new = self.through.load(Ordering::Acquire) >= at.get();
+        let is_new = self.has_heard_of(at);
         let known = known.as_ref().filter(|known| known.are_enforced && is_new)?;
         Some(known.tables.clone())
     }
@@ -104,65 +109,9 @@ impl Declarations {
     }
 }
 
-fn unknown_tables() -> GatewayError {
+pub(crate) fn unknown_tables() -> GatewayError {
     let why = "this node does not know the declared tables yet, or they have just changed: repeat the statement";
     GatewayError::new(ErrorKind::Unavailable, why)
-}
-
-impl Gateway {
-    /// The tables that this node knows, without a round trip. A leader refuses a write that they have lowered if they are outdated.
-    pub async fn tables_for_writes(&self) -> Result<Arc<Tables>, GatewayError> {
-        match self.declarations.enforced() {
-            Some(tables) => Ok(tables),
-            None => self.newest_tables().await,
-        }
-    }
-
-    /// The tables with every change that has returned before this call. Fails unless the cluster checks writes by them.
-    pub async fn newest_tables(&self) -> Result<Arc<Tables>, GatewayError> {
-        let at = self.client.timestamp().await?;
-        match (self.learn_through(at).await, self.declarations.enforced()) {
-            (Some(tables), _) => Ok(tables),
-            (None, None) if self.declarations.through.load(Ordering::Acquire) >= at.get() => {
-                let why = format!(
-                    "statements that write need cluster version {}: see `isotherm upgrade finalize`",
-                    ClusterVersion::CHECKED_WRITES
-                );
-                Err(GatewayError::Statement(SqlState::FEATURE_NOT_SUPPORTED.error(why)))
-            }
-            (None, _) => Err(unknown_tables()),
-        }
-    }
-
-    /// The tables for a read at `at`. They are at least as new as that, unless this node is cut off from the meta service.
-    pub async fn tables_at(&self, at: Timestamp) -> Result<Arc<Tables>, GatewayError> {
-        if let Some(tables) = self.learn_through(at).await {
-            return Ok(tables);
-        }
-        let tables = self.declarations.get(None).await?;
-        // Writers may have stopped to keep a counter that it knows.
-        let has_counters = tables.iter().any(|table| !table.declaration().counters.is_empty());
-        if has_counters { Err(unknown_tables()) } else { Ok(tables) }
-    }
-
-    /// The tables for the description of a statement, which reads no rows. They are the newest ones while there are timestamps.
-    pub(crate) async fn tables_to_describe(&self) -> Result<Arc<Tables>, GatewayError> {
-        if self.declarations.enforced().is_some() {
-            let _ = tokio::time::timeout(TIMESTAMP_WITHIN, self.client.early_timestamp()).await;
-        }
-        self.declarations.get(None).await
-    }
-
-    /// The enforced tables, if this node can learn ones that are as new as `at`.
-    async fn learn_through(&self, at: Timestamp) -> Option<Arc<Tables>> {
-        if self.declarations.through.load(Ordering::Acquire) < at.get()
-            && self.declarations.enforced().is_some()
-        {
-            // `at` is from another node.
-            let _ = tokio::time::timeout(TIMESTAMP_WITHIN, self.client.timestamp()).await;
-        }
-        self.declarations.enforced_at(at)
-    }
 }
 
 pub(crate) fn may_read_any(sender: &Principal, keys: &KeyRange) -> bool {

@@ -2,7 +2,6 @@
 
 use isotherm_client::{ClientError, ErrorKind};
 use isotherm_pgtypes::{ErrorField, PgError, SqlState};
-use isotherm_proto::internal::Violation;
 
 /// Why a request was refused or failed. A front end converts it to the error of its protocol.
 #[derive(Debug, thiserror::Error)]
@@ -43,8 +42,9 @@ impl From<GatewayError> for PgError {
             GatewayError::NotRead(why) => return SqlState::QUERY_CANCELED.error(why),
             GatewayError::Failed(error) => error,
         };
-        if let Some(violation) = error.violation() {
-            return of_violation(violation, &error.message);
+        if let Some(rule) = error.violation() {
+            let names = [&rule.table, &rule.column, &rule.constraint];
+            return of_violation(&rule.sqlstate, names, &error.message);
         }
         let state = match error.kind {
             ErrorKind::Condition if error.is_outdated() => SqlState::SERIALIZATION_FAILURE,
@@ -76,8 +76,11 @@ const VIOLATIONS: [SqlState; 11] = [
     SqlState::FEATURE_NOT_SUPPORTED,
 ];
 
-fn of_violation(violation: &Violation, message: &str) -> PgError {
-    let Violation { sqlstate, table, column, constraint } = violation;
+fn of_violation(
+    sqlstate: &str,
+    [table, column, constraint]: [&String; 3],
+    message: &str,
+) -> PgError {
     let state = VIOLATIONS.into_iter().find(|state| state.0 == sqlstate);
     let error = state.unwrap_or(SqlState::DATA_EXCEPTION).error(message);
     [(ErrorField::Table, table), (ErrorField::Column, column), (ErrorField::Constraint, constraint)]

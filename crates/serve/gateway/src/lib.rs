@@ -10,6 +10,7 @@
 
 mod authorize;
 mod contention;
+mod current_tables;
 mod declarations;
 mod definitions;
 mod dml;
