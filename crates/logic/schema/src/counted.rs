@@ -5,24 +5,15 @@ use crate::declaration::TableState;
 use crate::grouping::Grouping;
 use crate::pattern::GROUPS_MARK;
 use crate::table::Table;
-use crate::tables::Tables;
+use crate::tables::{Counters, Tables};
 use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_plan::expr::key_shape;
 use isotherm_types::Timestamp;
 use isotherm_values::Tally;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Most counters and copies of bounds that the rows of one table feed.
 const GROUPINGS_MAX: usize = 16;
-
-/// What follows from the counters of all tables.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Counters {
-    /// The table as which each counter is read.
-    pub by_name: BTreeMap<String, Table>,
-    /// The groupings that writes change, by the table of their rows.
-    by_source: BTreeMap<String, Vec<Grouping>>,
-}
 
 fn is_dropping(table: &Table) -> bool {
     matches!(table.declaration().state, TableState::Dropping { .. })

@@ -1,6 +1,6 @@
 //! All declared tables of a cluster.
 
-use crate::counted::Counters;
+use crate::grouping::Grouping;
 use crate::pattern::KeyPattern;
 use crate::table::Table;
 use crate::violation::Violation;
@@ -17,6 +17,15 @@ pub struct Tables {
     by_first_byte: BTreeMap<u8, Vec<Prefixed>>,
     pub(crate) counters: Counters,
     digest: u64,
+}
+
+/// What follows from the counters of all tables.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Counters {
+    /// The table as which each counter is read.
+    pub by_name: BTreeMap<String, Table>,
+    /// The groupings that writes change, by the table of their rows.
+    pub by_source: BTreeMap<String, Vec<Grouping>>,
 }
 
 type Prefixed = (Vec<u8>, Arc<Table>);

@@ -3,26 +3,11 @@
 //! To openraft that is a slow sync. If an entry is withdrawn, the log closes and its owner replaces the instance, which is a crash
 //! before that sync. The new instance leads only after an election in a new term, so it reuses no log id.
 
-use super::state::{Shared, State};
-use crate::condition::{Condition, all_hold};
-use isotherm_storage::{Done, LogOp, LogRecord};
+use super::state::{Append, Shared, State};
+use crate::condition::all_hold;
+use isotherm_storage::LogOp;
 use isotherm_types::fault;
-use std::fmt;
 use std::sync::Arc;
-
-/// An append that is not submitted yet.
-pub(super) struct Append {
-    pub(super) first_index: u64,
-    pub(super) records: Vec<LogRecord>,
-    pub(super) conditions: Vec<Condition>,
-    pub(super) done: Done,
-}
-
-impl fmt::Debug for Append {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Append").field("first_index", &self.first_index).finish_non_exhaustive()
-    }
-}
 
 impl Shared {
     /// Submits `append` as soon as its entries and all earlier ones are confirmed.

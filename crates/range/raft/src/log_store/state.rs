@@ -1,8 +1,8 @@
 //! State that all handles of one log share.
 
-use super::held::Append;
 use super::sizes::LogSizes;
 use super::tail::Tail;
+use crate::condition::Condition;
 use crate::entry_codec::{encode_entry, encode_message, share_record};
 use crate::types::{Entry, IoFlushed, LogId, Vote, open_conditions};
 use isotherm_storage::{Done, LogEngine, LogOp, LogRecord, ReplicaKey};
@@ -18,6 +18,20 @@ use tokio_util::sync::CancellationToken;
 const TAIL_BYTES_MAX: usize = 4 << 20;
 /// The same limit while all logs of the process together have more than [`LogEngine::tails_bytes_max`] in memory.
 const TAIL_BYTES_MIN: usize = 64 << 10;
+
+/// An append that is not submitted yet.
+pub(super) struct Append {
+    pub(super) first_index: u64,
+    pub(super) records: Vec<LogRecord>,
+    pub(super) conditions: Vec<Condition>,
+    pub(super) done: Done,
+}
+
+impl std::fmt::Debug for Append {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Append").field("first_index", &self.first_index).finish_non_exhaustive()
+    }
+}
 
 /// Bytes in memory of all logs of the process.
 static TAILS_BYTES: AtomicI64 = AtomicI64::new(0);
