@@ -108,7 +108,15 @@ impl Equality {
     fn of(plan: &Plan, id: ExprId) -> Option<Self> {
         let all = &plan.program.0;
         let (op, left, constants) = match &all[id] {
-            Expr::Call(Op::Or, any) if let [only] = any[..] => return Self::of(plan, only),
+            // A list that is too short for a set is a chain of comparisons.
+            Expr::Call(Op::Or, any) => {
+                let mut each = any.iter().map(|own| Self::of(plan, *own));
+                let first = each.next()??;
+                return each.try_fold(first, |mut both, next| {
+                    both.hashes.extend(next.filter(|own| own.searched == both.searched)?.hashes);
+                    (both.hashes.len() <= CONSTANTS_MAX).then_some(both)
+                });
+            }
             Expr::In(op, left, set) => (op, *left, set.values()),
             Expr::Call(op, sides)
                 if let [left, right] = sides[..]
