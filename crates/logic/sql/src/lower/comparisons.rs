@@ -26,7 +26,7 @@ fn is_code(text: &[u8]) -> bool {
     parts.all(|part| Exact::parse(part).is_some())
 }
 
-fn is_parameter(expr: &Expr) -> bool {
+pub(super) fn is_parameter(expr: &Expr) -> bool {
     matches!(expr, Expr::Value(literal) if matches!(literal.value, ast::Value::Placeholder(_)))
 }
 

@@ -1,11 +1,12 @@
 //! Comparisons of rows, such as `(day, id) > ($1, $2)`.
 
+use super::comparisons::is_parameter;
 use super::functions::plain_arguments;
 use super::state::Lowering;
 use crate::error::{Result, refuse_as};
 use crate::graph::NodeId;
 use isotherm_pgtypes::SqlState;
-use isotherm_plan::expr::Op;
+use isotherm_plan::expr::{Comparison, Op};
 use sqlparser::ast::{BinaryOperator as B, Expr};
 
 /// Each value of a row makes an order deeper.
@@ -41,8 +42,8 @@ impl Lowering {
             pairs.push((*a, b));
         }
         let strict = match op {
-            B::Lt | B::LtEq => B::Lt,
-            B::Gt | B::GtEq => B::Gt,
+            B::Lt | B::LtEq => Comparison::Less,
+            B::Gt | B::GtEq => Comparison::Greater,
             _ => {
                 let each = pairs.iter().map(|(a, b)| self.binary(a, op, b));
                 let each: Vec<NodeId> = each.collect::<Result<_>>()?;
@@ -52,8 +53,11 @@ impl Lowering {
         let (a, b) = pairs.pop().expect("a row has a value");
         let mut holds = self.binary(a, op, b)?;
         for (a, b) in pairs.into_iter().rev() {
-            let tie = [self.binary(a, &B::Eq, b)?, holds];
-            let any = [self.binary(a, &strict, b)?, self.graph.call(Op::And, &tie)];
+            // Each value is lowered once, or nested comparisons would double the work on every level.
+            let sides = [self.expr(a)?, self.expr(b)?];
+            let tie = [self.equal(sides)?, holds];
+            let decides = self.typed_comparison(strict, sides, is_parameter(a) || is_parameter(b))?;
+            let any = [decides, self.graph.call(Op::And, &tie)];
             holds = self.graph.call(Op::Or, &any);
         }
         Ok(holds)
