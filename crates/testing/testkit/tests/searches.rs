@@ -47,7 +47,8 @@ async fn searches_feeds_and_small_tables_read_few_rows() {
 
     let searches = [format!("id = '{}'", id(777)), format!("request IN ('r{}', 'x')", id(777))];
     let searches = searches.map(|own| format!("SELECT units FROM events WHERE {own}"));
-    for search in &searches {
+    // A search by a field has the chunks rebuilt with its column, which drops their filters. So it comes first.
+    for search in searches.iter().rev() {
         eventually(PATIENCE, async || match reads(search, "777").await {
             ..=CHUNK => Ok(()),
             rows => Err(format!("{search} reads {rows} rows")),
@@ -59,7 +60,8 @@ async fn searches_feeds_and_small_tables_read_few_rows() {
     client.transact(vec![Action::from(event(777, 1)), event(EVENTS, 2).into()]).await.unwrap();
     let feed = format!("SELECT sum(units), count(*) FROM events WHERE _written_at > {before}");
     assert!(reads(&feed, "3 2").await <= 2.0 * CHUNK);
-    assert!(reads(&searches[0], "1").await <= CHUNK + 2.0);
+    let rows = reads(&searches[0], "1").await;
+    assert!(rows <= CHUNK + 2.0, "{rows}");
     assert_eq!(answer(&client, Sql::new(&searches[1]).at(before)).await, "777");
     let older = format!("SELECT count(*) FROM events WHERE _written_at <= {before}");
     assert_eq!(answer(&client, Sql::new(&older).at(before)).await, EVENTS.to_string());

@@ -58,6 +58,8 @@ fn messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
     let plain = descriptor
         .fields()
         .filter(|field| field.containing_oneof().is_none())
+        // A user's write with a mark is refused for that, which would hide whether its keys are checked.
+        .filter(|field| field.full_name() != "isotherm.internal.v1.WriteBatch.mark")
         .map(|field| vec![field]);
     let mut all = vec![DynamicMessage::new(descriptor.clone())];
     for cases in plain.chain(descriptor.oneofs().map(|oneof| oneof.fields().collect())) {
@@ -177,8 +179,8 @@ async fn every_method_is_refused_without_the_right_for_it() {
         let is_health = method.parent_service().name() == "Health";
         let with_keys = if is_health || WITHOUT_KEYS.contains(&method.name()) { 0 } else { all };
         assert_eq!(refused[..3], [all, all, with_keys], "{name}");
-        // The owner of the keys may not send a step of a transaction, a reservation or forwarded scripts either.
-        let for_nodes = if method.output().name() == "RangeResponses" { 3 } else { 0 };
+        // The owner of the keys may not send one step or several of a transaction, a reservation or forwarded scripts either.
+        let for_nodes = if method.output().name() == "RangeResponses" { 4 } else { 0 };
         for_data += usize::from(refused[2..] == [all, for_nodes]);
     }
     assert_eq!(for_data, 23, "methods that only the owner of the keys may call");
