@@ -271,7 +271,16 @@ mod tests {
     fn results(query: &Query, groups: u32) -> Results<RangeError> {
         let mut fold = query.aggregate.fold(Default::default());
         (0..groups).for_each(|n| {
-            assert!(fold.push(format!("{n:09}").as_bytes(), b"", ValueKind::String, None, Default::default()).unwrap())
+            assert!(
+                fold.push(
+                    format!("{n:09}").as_bytes(),
+                    b"",
+                    ValueKind::String,
+                    None,
+                    Default::default()
+                )
+                .unwrap()
+            )
         });
         Results {
             partial: fold.pause().unwrap().finish().split(1_000, &query.aggregate).unwrap().into(),

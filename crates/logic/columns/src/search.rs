@@ -118,7 +118,9 @@ impl<S: RowSnapshot, C: Consumer> Search<'_, S, C> {
             };
             let part = part.unwrap_or_else(|| span.clone());
             let unread = match ticket.zip(chunk) {
-                Some((ticket, chunk)) if self.skips(&*chunk, ticket)? => self.patches(&*chunk, &part),
+                Some((ticket, chunk)) if self.skips(&*chunk, ticket)? => {
+                    self.patches(&*chunk, &part)
+                }
                 _ => Some(part.clone()),
             };
             if let Some(unread) = unread
@@ -143,7 +145,9 @@ impl<S: RowSnapshot, C: Consumer> Search<'_, S, C> {
 
     /// Returns the key at which the consumer broke.
     fn scan(&mut self, span: &KeyRange) -> Result<Option<Key>, S::Error> {
-        visit_table((self.stored, self.at), (self.selection, SCAN_STRIDE), span, |row| self.take(row))
+        visit_table((self.stored, self.at), (self.selection, SCAN_STRIDE), span, |row| {
+            self.take(row)
+        })
     }
 
     /// Reads the rows of `part` that have changed since the chunk was built. Returns what is left to scan if that fails.

@@ -87,7 +87,10 @@ pub(crate) fn effect<'a>(changes: impl Iterator<Item = &'a TailChange>) -> (Vec<
     }
     for (&key, &&TailChange { ts: written_at, ref row }) in &last {
         if let Some((kind, expires_at)) = row.new {
-            rows.push(key, RowVersion { value: &row.bytes[key.len()..], kind, expires_at, written_at });
+            rows.push(
+                key,
+                RowVersion { value: &row.bytes[key.len()..], kind, expires_at, written_at },
+            );
         }
     }
     (last.into_keys().collect(), rows)

@@ -207,6 +207,10 @@ impl Selection {
 
     /// See [`key_shape::next_candidate`].
     pub fn next_candidate(&self, key: &[u8]) -> Option<Key> {
-        if self.has_key(key) { None } else { key_shape::next_candidate(key, self.namespace, &self.shape) }
+        if self.has_key(key) {
+            None
+        } else {
+            key_shape::next_candidate(key, self.namespace, &self.shape)
+        }
     }
 }

@@ -1,4 +1,6 @@
 use super::*;
+use crate::ops::Row;
+use crate::ops::attempt::GuardReason;
 use isotherm_fuzz::fuzz;
 use isotherm_types::Timestamp;
 

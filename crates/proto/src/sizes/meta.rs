@@ -167,7 +167,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Bytes(LABEL_BYTES_MAX),
         "meta/src/service/register.rs, meta/src/upgrade/upgrader.rs",
     ),
-    ("isotherm.internal.v1.Issuer.other_voters", Items(MEMBERS_MAX), "meta/src/membership/order.rs"),
+    (
+        "isotherm.internal.v1.Issuer.other_voters",
+        Items(MEMBERS_MAX),
+        "meta/src/membership/order.rs",
+    ),
     ("isotherm.internal.v1.MembersResponse.members", Items(MEMBERS_MAX), "meta/src/config.rs"),
     (
         "isotherm.internal.v1.MembersResponse.software",

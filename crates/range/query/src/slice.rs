@@ -4,7 +4,9 @@ use crate::results::Work;
 use crate::stride::{Stride, StrideMeter};
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
-use isotherm_columns::{Consumer, Miss, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion, Search};
+use isotherm_columns::{
+    Consumer, Miss, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion, Search,
+};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::{Batch, Field, Outline};
@@ -91,7 +93,9 @@ impl Slice {
         let columns = match (ticket, self.aggregate.columns(), &selection) {
             (Err(miss), ..) => Err(miss),
             (_, None, _) => Err(Miss::NeedsRows),
-            (Ok(ticket), _, Some(table)) if ticket.is_sparse(stored, span, table)? => Err(Miss::Sparse),
+            (Ok(ticket), _, Some(table)) if ticket.is_sparse(stored, span, table)? => {
+                Err(Miss::Sparse)
+            }
             (Ok(ticket), Some(columns), _) => Ok((ticket, columns)),
         };
         let (rest, outcome) = match (columns, &selection) {
@@ -111,7 +115,8 @@ impl Slice {
             (Err(miss), Some(selection)) => {
                 let outcome = ReadOutcome { why: Some(miss), ..ReadOutcome::default() };
                 let (ticket, consumer) = (ticket.ok(), &mut fold);
-                let mut search = Search { ticket, stored, at, selection, verifies, consumer, outcome };
+                let mut search =
+                    Search { ticket, stored, at, selection, verifies, consumer, outcome };
                 (search.run(span.clone())?, search.outcome)
             }
             (Err(miss), None) => {
@@ -125,7 +130,8 @@ impl Slice {
         let result = fold.wants_more.and_then(|_| fold.fold.pause()).map(|paused| {
             let rest = rest.filter(|_| !paused.is_complete());
             // A search that fills its pages gains nothing from filters.
-            if let (Ok(ticket), Some(selection), false) = (ticket, &selection, paused.is_complete()) {
+            if let (Ok(ticket), Some(selection), false) = (ticket, &selection, paused.is_complete())
+            {
                 ticket.want_filters(span, selection, &outcome);
             }
             let ReadOutcome { bytes, filtered_rows, why, .. } = &outcome;

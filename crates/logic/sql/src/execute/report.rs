@@ -30,7 +30,8 @@ impl Run {
     fn unseen(&self, pass: &Pass, passed: &PassStats) -> Vec<(usize, &String)> {
         // A search skips rows as far as its nodes have filters, and its result must not depend on that.
         let is_search = || Selection::of(&self.planned.plan).is_some_and(|own| own.is_search());
-        let unseen = pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0 && !is_search());
+        let unseen =
+            pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0 && !is_search());
         unseen.filter_map(|at| Some((*at, self.planned.field_names[*at].as_ref()?))).collect()
     }
 

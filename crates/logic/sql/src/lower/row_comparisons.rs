@@ -56,7 +56,8 @@ impl Lowering {
             // Each value is lowered once, or nested comparisons would double the work on every level.
             let sides = [self.expr(a)?, self.expr(b)?];
             let tie = [self.equal(sides)?, holds];
-            let decides = self.typed_comparison(strict, sides, is_parameter(a) || is_parameter(b))?;
+            let decides =
+                self.typed_comparison(strict, sides, is_parameter(a) || is_parameter(b))?;
             let any = [decides, self.graph.call(Op::And, &tie)];
             holds = self.graph.call(Op::Or, &any);
         }

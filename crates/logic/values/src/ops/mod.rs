@@ -17,6 +17,7 @@ mod set_expiry;
 mod size;
 pub mod step;
 pub mod stored_form;
+mod tally_guard;
 mod value;
 
 pub use add::Add;

@@ -144,6 +144,11 @@ impl DiskChunk for OnDisk<'_> {
 fn stored_row(row: Visited<'_>) -> SnapshotRow<'_> {
     let Visited { key, value, kind, expires_at, written_at, changed_at, newest, cost } = row;
     let visible = value.map(|value| RowVersion { value, kind, expires_at, written_at });
-    let newest = newest.map(|(value, kind, expires_at)| RowVersion { value, kind, expires_at, written_at: changed_at });
+    let newest = newest.map(|(value, kind, expires_at)| RowVersion {
+        value,
+        kind,
+        expires_at,
+        written_at: changed_at,
+    });
     SnapshotRow { key, visible, newest, changed_at, cost }
 }
