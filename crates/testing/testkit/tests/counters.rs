@@ -273,7 +273,7 @@ async fn user_of_one_customer_meets_its_quota_and_cannot_change_it() {
     assert_eq!(insert(ann, "acme", &[("a", 7), ("b", 7)]).await, ["stored", "3 remain"]);
     let foreign = "INSERT INTO events VALUES ('bolt', '03', 'a', 'search', 1)";
     // A denial is the same error as in every other call, and has no SQLSTATE.
-    let denial = async |sql: &str| ann.execute_sql(sql).await.err().expect("a denial").message;
+    let denial = async |sql: &str| ann.execute_sql(sql).await.expect_err("a denial").message;
     assert!(denial(foreign).await.contains("do not allow"));
     assert_eq!(answer(ann, "SELECT units FROM used WHERE customer = 'acme'").await, "7");
     assert!(ann.query("SELECT units FROM used").await.is_err());
