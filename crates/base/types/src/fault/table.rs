@@ -73,7 +73,7 @@ faults! {
     /// A leader stores a provisional entry before it is confirmed.
     StoreProvisional = STORE_PROVISIONAL,
         found by provisional_entry_is_sent_at_once_and_stored_only_when_it_is_confirmed;
-    /// A leader keeps a provisional entry that nobody has confirmed in time.
+    /// A leader keeps a provisional entry whose timestamp was not confirmed in time.
     KeepUnconfirmed = KEEP_UNCONFIRMED;
     /// A follower counts the vote of a meta member for the issuer of a timestamp, whomever it is for.
     AnyVoteConfirms = ANY_VOTE_CONFIRMS;

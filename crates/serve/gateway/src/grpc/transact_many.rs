@@ -86,6 +86,7 @@ impl Transactions {
 
     fn begin(self, gateway: &Gateway) -> Running<'_> {
         let Self { all, charges, admission } = self;
+        // Each transaction sends one outcome, so the size of the request bounds this queue.
         let (sender, outcomes) = mpsc::unbounded_channel();
         let work = sub_batches(gateway, &admission, all, &sender);
         Running { work, outcomes, admission, charges, ended: 0, overloaded: 0 }
