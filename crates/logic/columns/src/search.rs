@@ -92,11 +92,17 @@ impl ReadTicket {
         Ok(is_sparse)
     }
 
-    /// Asks for the chunks on disk by which a search of `span` could have skipped the rows of its `outcome`.
-    pub fn want_filters(&self, span: &KeyRange, selection: &Selection, outcome: &ReadOutcome) {
-        if selection.is_search()
-            && outcome.scanned_rows >= self.budget.chunk_rows.div_ceil(SMALLEST_PART) as u64
-        {
+    /// Asks for the chunks on disk by which a search of `span` skips rows, unless the `outcome` of its first slice shows that it
+    /// has few. On a busy node any slice has few rows, so that counts only if no `rest` is left.
+    pub fn want_filters(
+        &self,
+        (span, rest): (&KeyRange, Option<&KeyRange>),
+        selection: &Selection,
+        outcome: &ReadOutcome,
+    ) {
+        let rows = outcome.scanned_rows + outcome.skipped_rows + outcome.filtered_rows;
+        let are_few = rows < self.budget.chunk_rows.div_ceil(SMALLEST_PART) as u64;
+        if selection.is_search() && (rest.is_some() || !are_few) {
             let fields = selection.equalities.iter().flat_map(|own| needed_fields(&own.searched));
             self.cache.want(span, &Vec::from_iter(fields), 0, &self.budget);
         }

@@ -172,6 +172,17 @@ fn repeated_search_reads_one_chunk_and_the_patches() {
 }
 
 #[test]
+fn search_wants_chunks_however_short_its_slices_are() {
+    let (Table { cache, budget, .. }, all) = (Table::new(1 << 20), KeyRange::all());
+    let selection = Selection::of(&plan_of(EVENTS, &Wanted::Id(id(7)))).expect("a declared table");
+    let one_row = ReadOutcome { scanned_rows: 1, ..ReadOutcome::default() };
+    for rest in [None, Some(&all)] {
+        cache.ticket(&all, &budget).want_filters((&all, rest), &selection, &one_row);
+        assert_eq!(cache.wants(&all, &budget).len(), rest.iter().count());
+    }
+}
+
+#[test]
 fn search_reads_the_chunk_of_a_row_without_valid_json() {
     let mut table = Table::new(1 << 20);
     table.write_event(9, Some(r#"{"request":"#.into()));

@@ -132,7 +132,7 @@ impl Slice {
             // A search that fills its pages gains nothing from filters.
             if let (Ok(ticket), Some(selection), false) = (ticket, &selection, paused.is_complete())
             {
-                ticket.want_filters(span, selection, &outcome);
+                ticket.want_filters((span, rest.as_ref()), selection, &outcome);
             }
             let ReadOutcome { bytes, filtered_rows, why, .. } = &outcome;
             let [rows, cached_rows, disk_rows] =
