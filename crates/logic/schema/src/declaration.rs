@@ -33,6 +33,8 @@ pub enum TableState {
     Dropping {
         /// The digest.
         statement: u64,
+        /// The timestamp of the statement, which tells it from an earlier one with the same text.
+        begun_at: u64,
     },
 }
 
@@ -41,7 +43,9 @@ impl TableState {
     pub fn statement(&self) -> Option<u64> {
         match self {
             Self::Ready => None,
-            Self::Validating { statement, .. } | Self::Dropping { statement } => Some(*statement),
+            Self::Validating { statement, .. } | Self::Dropping { statement, .. } => {
+                Some(*statement)
+            }
         }
     }
 }

@@ -12,23 +12,37 @@ use isotherm_schema::{Counter, CounterState, Table, TableState, Tables};
 use isotherm_types::KeyRange;
 
 fn is_dropped_by(table: &Table, statement: u64) -> bool {
-    table.declaration().state == TableState::Dropping { statement }
+    matches!(table.declaration().state, TableState::Dropping { statement: own, .. } if own == statement)
 }
 
 fn counters_of(table: &Table, statement: u64) -> impl Iterator<Item = &Counter> {
     table.declaration().counters.iter().filter(move |own| own.statement == Some(statement))
 }
 
-/// The declarations without what `statement` drops, once those keys are deleted.
-fn concluded(tables: &Tables, statement: u64) -> Edits {
+/// The declarations without what `statement` drops, once those keys are deleted by the declarations `swept`.
+///
+/// While the sweep stalled, another call can have completed the statement, and the same text can have begun to drop a successor,
+/// whose keys are still there.
+fn concluded(tables: &Tables, swept: &Tables, statement: u64) -> Edits {
     let mut edits = Edits::new();
+    let is_done = |own: &Counter| {
+        own.statement == Some(statement)
+            && !own.needs_build()
+            && (own.state != CounterState::Dropping
+                || swept
+                    .counter(&own.name)
+                    .is_some_and(|(_, old)| (old.state, old.builder) == (own.state, own.builder)))
+    };
     for table in tables.iter() {
         if is_dropped_by(table, statement) {
-            edits.insert(table.name().to_owned(), None);
-        } else if counters_of(table, statement).any(|own| !own.needs_build()) {
+            let old = swept.get(table.name()).map(Table::declaration);
+            if old.is_some_and(|old| old.state == table.declaration().state) {
+                edits.insert(table.name().to_owned(), None);
+            }
+        } else if table.declaration().counters.iter().any(is_done) {
             let mut declaration = table.declaration().clone();
             declaration.counters.retain_mut(|own| {
-                let is_done = own.statement == Some(statement) && !own.needs_build();
+                let is_done = is_done(own);
                 own.statement = own.statement.filter(|_| !is_done);
                 !is_done || own.state != CounterState::Dropping
             });
@@ -159,8 +173,29 @@ impl TableWriter {
             self.delete_abandoned(&table.key().prefix(), &is_abandoned).await?;
         }
         if !concerned.is_empty() {
-            self.change_catalog(&mut |tables| Ok(concluded(tables, statement))).await?;
+            self.change_catalog(&mut |now| Ok(concluded(now, &tables, statement))).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::collections::BTreeMap;
+
+    fn dropping(begun_at: u64) -> Tables {
+        let table = Table::new("t/{id}".parse().unwrap(), Vec::new()).unwrap();
+        let mut declaration = table.declaration().clone();
+        declaration.state = TableState::Dropping { statement: 7, begun_at };
+        let text = Table::of(declaration).unwrap().to_string();
+        Tables::of_settings(&BTreeMap::from([("table.t".to_owned(), text)]))
+    }
+
+    #[test]
+    fn stalled_drop_leaves_a_later_one_with_the_same_text_unfinished() {
+        assert!(concluded(&dropping(1), &dropping(1), 7).contains_key("t"));
+        assert!(concluded(&dropping(2), &dropping(1), 7).is_empty());
     }
 }

@@ -11,12 +11,11 @@ use crate::table_writes::time_of;
 use isotherm_client::{ErrorKind, ScanOptions};
 use isotherm_net::{AuditKind, Role};
 use isotherm_pgtypes::{PgError, SqlState, Zone};
-use isotherm_plan::value::Time;
 use isotherm_schema::{CounterState, Declaration, Table, TableState, Tables, statement_digest};
 use isotherm_sql::ddl::{Change, Ddl, DdlPlan};
 use isotherm_table_writer::{DefineError, Edits, TableWriter};
 use isotherm_transport::Principal;
-use isotherm_types::KeyRange;
+use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
 
 /// Memory of the pages that a statement reads, and of the groups that a build keeps beside them.
@@ -84,7 +83,7 @@ fn unfinished_check(tables: &Tables, change: &Change) -> Option<u64> {
 /// Adds the declarations with which `change` begins to the `edits`.
 fn begin_change(
     change: Change,
-    statement: u64,
+    (statement, at): (u64, Timestamp),
     edits: &mut Edits,
     begun: &mut Begun,
 ) -> Result<(), PgError> {
@@ -107,7 +106,7 @@ fn begin_change(
             (new.name().to_owned(), declaration)
         }
         Change::Drop { table } => {
-            let state = TableState::Dropping { statement };
+            let state = TableState::Dropping { statement, begun_at: at.get() };
             (table.name().to_owned(), Declaration { state, ..table.declaration().clone() })
         }
         Change::Truncate { table } => {
@@ -154,7 +153,7 @@ fn check_truncated(tables: &Tables, truncated: &[Table]) -> Result<(), PgError> 
 struct Definition<'a> {
     ddl: Ddl,
     digest: u64,
-    now: Time,
+    at: Timestamp,
     zone: Zone,
     sender: &'a Principal,
 }
@@ -169,7 +168,7 @@ impl Definition<'_> {
         if begun.predecessor.is_some() || begun.has_work {
             return Ok(edits);
         }
-        let DdlPlan { changes, notices } = self.ddl.plan(tables, self.now, &self.zone)?;
+        let DdlPlan { changes, notices } = self.ddl.plan(tables, time_of(self.at)?, &self.zone)?;
         begun.predecessor = changes.iter().find_map(|change| unfinished_check(tables, change));
         if begun.predecessor.is_some() {
             return Ok(edits);
@@ -183,7 +182,7 @@ impl Definition<'_> {
             if !matches!(change, Change::Create { .. } | Change::Drop { .. }) {
                 tables.writable(subject(&change).0.name())?;
             }
-            begin_change(change, self.digest, &mut edits, begun)?;
+            begin_change(change, (self.digest, self.at), &mut edits, begun)?;
         }
         check_truncated(tables, &begun.truncated)?;
         begun.has_work = edits.values().flatten().any(|own| own.awaits(self.digest));
@@ -240,7 +239,7 @@ impl Gateway {
         let definition = (|| {
             let (ddl, zone) =
                 (Ddl::parse(text)?, zone.map(Zone::named).transpose()?.unwrap_or_default());
-            Ok(Definition { ddl, digest: statement_digest(text), now: time_of(at)?, zone, sender })
+            Ok(Definition { ddl, digest: statement_digest(text), at, zone, sender })
         })();
         let definition = definition.map_err(GatewayError::Statement)?;
         sender.audit(AuditKind::Admin, &[("statement", text)]);
@@ -275,7 +274,8 @@ impl Gateway {
     async fn check_keys_are_free(&self, definition: &Definition<'_>) -> Result<(), GatewayError> {
         let tables = self.writer.tables().await?;
         // The first step plans again, and reports the errors.
-        let plan = definition.ddl.plan(&tables, definition.now, &definition.zone);
+        let plan = time_of(definition.at)
+            .and_then(|now| definition.ddl.plan(&tables, now, &definition.zone));
         let Some(Change::Create { table, adopts: false }) = plan.unwrap_or_default().changes.pop()
         else {
             return Ok(());
