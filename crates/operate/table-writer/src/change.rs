@@ -73,6 +73,19 @@ pub struct OverLimit {
     pub message: String,
     /// The position of the first change of that group.
     pub change: usize,
+    /// The key of that group.
+    pub group: Key,
+}
+
+impl OverLimit {
+    /// Leaves out all that is stored about the group: its sums, its bound, and whether it has one.
+    pub fn conceal(&mut self) {
+        self.remaining = None;
+        self.message = format!(
+            "counter \"{}\" refuses the write: its bound would be passed. Only a user who may read the group is told what remains",
+            self.counter
+        );
+    }
 }
 
 /// Why nothing was written. Positions are those of the changes, unless a variant names the guards.

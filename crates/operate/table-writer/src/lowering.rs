@@ -108,7 +108,8 @@ impl Group<'_> {
     fn over_limit(&self, remaining: Option<String>, why: String) -> Refusal {
         let (counter, group) = (self.grouping.counter.clone(), self.grouping.describe(&self.key));
         let message = format!("counter \"{counter}\" refuses the write{group}: {why}");
-        Refusal::OverLimit(OverLimit { counter, remaining, message, change: self.change })
+        let (change, group) = (self.change, self.key.clone());
+        Refusal::OverLimit(OverLimit { counter, remaining, message, change, group })
     }
 
     /// Why the `measure` of its `tally` cannot be added to the `totals` of the group.

@@ -52,6 +52,16 @@ impl UsesData for RowKey<'_> {
     }
 }
 
+/// A writer chooses the group of its row, which can be that of another customer.
+fn as_shown_to(sender: &Principal, mut refusal: Refusal) -> Refusal {
+    if let Refusal::OverLimit(limit) = &mut refusal
+        && !may_read_any(sender, &KeyRange::point(&limit.group))
+    {
+        limit.conceal();
+    }
+    refusal
+}
+
 fn step_bytes(tables: &Tables, table: &str, key: &Key) -> usize {
     (1 + tables.groupings(table).len()) * (STEP_BYTES + key.len())
 }
@@ -152,7 +162,7 @@ impl Gateway {
         {
             return Ok(Err(Refusal::DeclarationsChanged));
         }
-        Ok(outcome)
+        Ok(outcome.map_err(|refusal| as_shown_to(sender, refusal)))
     }
 
     /// Inserts independent rows, which have a value for each of the `columns`, or `None` for its default. After an error nothing
@@ -236,20 +246,18 @@ impl Gateway {
             }
         }
         let outcomes =
-            self.writer.insert(tables, table, made).await.into_iter().map(
-                |outcome| match outcome {
-                    Ok(Ok(at)) => Some(Inserted::Stored(at)),
-                    Ok(Err(Refusal::Duplicate(_))) => Some(Inserted::Duplicate),
-                    Ok(Err(Refusal::OverLimit(limit))) => Some(Inserted::OverLimit(limit)),
-                    Ok(Err(Refusal::Invalid(_, error))) => Some(Inserted::Invalid(error)),
-                    Ok(Err(
-                        Refusal::Changed(_)
-                        | Refusal::GuardChanged(_)
-                        | Refusal::DeclarationsChanged,
-                    )) => None,
-                    Err(error) => Some(Inserted::Failed(error.into())),
-                },
-            );
+            self.writer.insert(tables, table, made).await.into_iter().map(|outcome| match outcome
+                .map(|own| own.map_err(|why| as_shown_to(sender, why)))
+            {
+                Ok(Ok(at)) => Some(Inserted::Stored(at)),
+                Ok(Err(Refusal::Duplicate(_))) => Some(Inserted::Duplicate),
+                Ok(Err(Refusal::OverLimit(limit))) => Some(Inserted::OverLimit(limit)),
+                Ok(Err(Refusal::Invalid(_, error))) => Some(Inserted::Invalid(error)),
+                Ok(Err(
+                    Refusal::Changed(_) | Refusal::GuardChanged(_) | Refusal::DeclarationsChanged,
+                )) => None,
+                Err(error) => Some(Inserted::Failed(error.into())),
+            });
         ended.extend(positions.into_iter().zip(outcomes));
         Ok(ended)
     }

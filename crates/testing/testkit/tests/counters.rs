@@ -284,4 +284,12 @@ async fn user_of_one_customer_meets_its_quota_and_cannot_change_it() {
         assert!(ann.transact_with(raise(), options).await.is_err());
     }
     assert_eq!(insert(ann, "acme", &[("b", 7)]).await, ["3 remain"]);
+
+    // The groups of this counter lie outside of the grant, and have the rows of all customers.
+    run(all, "CREATE COUNTER shared ON events (feature) SUM (units) MAX 8").await;
+    let over = "INSERT INTO events VALUES ('acme', '03', 'c', 'search', 2)";
+    assert_fails(all, over, "23514", "1 of 8 remain").await;
+    assert_fails(ann, over, "23514", "Only a user who may read the group").await;
+    let outcomes = insert(ann, "acme", &[("c", 2)]).await;
+    assert!(outcomes != ["stored"] && outcomes != ["1 remain"], "{outcomes:?}");
 }
