@@ -11,6 +11,8 @@ pub enum Plot {
     Mistakes,
     /// A quorum, room for intents or disk space is lacking.
     Shortages,
+    /// Constraints, counters and bounds change beside writers.
+    Tables,
     /// Clients use transactions and expiry under faults.
     Transactions,
     /// One of three zones has a lasting fault.
@@ -29,7 +31,7 @@ pub struct Kind {
 }
 
 /// Each plot chooses its variants by a remainder of the seed, too. The length is a prime above their numbers, so that all occur.
-const TURNS: [(&str, Plot, bool); 11] = [
+const TURNS: [(&str, Plot, bool); 13] = [
     ("plain", Plot::Plain, false),
     ("losses", Plot::Losses, false),
     ("mistakes", Plot::Mistakes, false),
@@ -41,6 +43,8 @@ const TURNS: [(&str, Plot, bool); 11] = [
     ("transactions", Plot::Transactions, false),
     ("losses with watches", Plot::Losses, true),
     ("transactions with watches", Plot::Transactions, true),
+    ("tables", Plot::Tables, false),
+    ("tables", Plot::Tables, false),
 ];
 
 impl Kind {

@@ -185,6 +185,7 @@ impl Runner {
             shortages: (plot == Plot::Shortages).then_some(None),
             zones: (plot == Plot::Zones).then_some(None),
             transactions: plot == Plot::Transactions,
+            tables: plot == Plot::Tables,
             watches: has_watches,
             ..same
         }
