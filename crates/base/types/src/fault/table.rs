@@ -250,6 +250,12 @@ faults! {
     BoundsNotGuarded = BOUNDS_NOT_GUARDED;
     /// The build of a counter adds the sums of its snapshot, without taking off what writers have added before that.
     BuildIgnoresWriters = BUILD_IGNORES_WRITERS;
+    /// A block commits without guards for the rows that it has only read.
+    BlockReadsNotGuarded = BLOCK_READS_NOT_GUARDED,
+        found by sql_writes_are_atomic_alone_in_blocks_and_in_each_part;
+    /// A statement in parts computes a row from its snapshot, although the row has changed since.
+    PartsTrustSnapshot = PARTS_TRUST_SNAPSHOT,
+        found by sql_writes_are_atomic_alone_in_blocks_and_in_each_part;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.

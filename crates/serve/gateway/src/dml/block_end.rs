@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use isotherm_client::ErrorKind;
 use isotherm_table_writer::{Commit, ReadGuard, RowChange};
 use isotherm_transport::Principal;
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{Key, Timestamp, fault};
 use std::collections::BTreeMap;
 
 fn changed(key: &Key, is_written: bool) -> Setback {
@@ -72,6 +72,9 @@ impl Gateway {
     /// The guards of the rows that a block has only read. A query does not tell their versions, but a row whose last write is
     /// no later than the read still has the one that was read. The sender was authorized for those reads.
     async fn guards_of_reads(&self, block: &Block) -> Result<Vec<ReadGuard>, Setback> {
+        if fault!(BlockReadsNotGuarded) {
+            return Ok(Vec::new());
+        }
         let mut only_read = Vec::new();
         for (key, at) in &block.reads {
             match block.rows.get(key).map(|own| &own.change.old) {

@@ -166,7 +166,8 @@ impl Draft {
             (None, None) => stored.as_ref().map(|own| Found {
                 value: &own.value,
                 kind: own.kind,
-                is_newer: self.snapshot.is_some_and(|at| own.written_at > at),
+                is_newer: self.snapshot.is_some_and(|at| own.written_at > at)
+                    && !isotherm_types::fault!(PartsTrustSnapshot),
             }),
         };
         let (new, returned) = match plan.effect(candidate, current, &run.arguments)? {
