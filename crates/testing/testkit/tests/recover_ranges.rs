@@ -1,5 +1,6 @@
 //! `recover plan`, `apply` and `acknowledge`, after the loss of nodes.
 
+use crate::checked_writes::{COUNTED, assert_used, execute};
 use crate::common::operated::{Operated, with_members};
 use crate::common::script::CommandOutput;
 use crate::common::sql_answer::answer;
@@ -75,6 +76,7 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     operator.lose_disks(&LOST[..1]);
     let client = client(&operator.cluster);
     operator.eventually_ok("put 0a 3");
+    execute(&client, COUNTED).await;
     let written = client.put("0b", "4").await.unwrap();
     let mut watch = client.watch(of_prefix("0"));
     changes_up_to(&mut watch, written).await;
@@ -110,6 +112,12 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     assert_eq!(indexed.json()["sum"], 7);
     assert_eq!(operator.ok("aggregate --prefix 0 --fn sum --no-index").json()["sum"], 7);
     assert_eq!(answer(&client, r#"SELECT sum(_value) FROM "" WHERE _key LIKE '0%'"#).await, "7");
+
+    operator.ok("table check events");
+    execute(&client, "INSERT INTO events VALUES ('acme', 'e3', 3)").await;
+    let over = client.execute_sql("INSERT INTO events VALUES ('acme', 'e4', 68)").await;
+    assert_eq!(over.unwrap_err().sqlstate(), Some("23514"));
+    assert_used(&client, "acme 33; bolt 5").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
