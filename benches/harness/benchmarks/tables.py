@@ -1,4 +1,4 @@
-"""What declared tables cost: inserts with a bounded counter, checked puts, `COPY FROM`, and a search by a second column.
+"""What declared tables cost: inserts with a bounded counter, checked puts, `COPY FROM`, a search by a second column, and a large `UPDATE`.
 
 Each pair of rows shares a cluster with one range, and no event is refused. PostgreSQL waits for one of two standbys, updates its
 counter in the same statement, and has a connection for each client. [The method](README.md#declared-tables) has the details.
@@ -9,10 +9,11 @@ import random
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from harness import peers, rows, stored
+from harness import peaks, peers, rows, stored
 from harness.cluster import Cluster, result
 from harness.process import installed, output, require
 from harness.results import CURRENT, Figures
@@ -81,10 +82,10 @@ def batches(run: Run) -> Iterator[Variant]:
     yield Variant(base, partial(turn, "batches"))
 
 
-def pgbench(run: Run, address: str, user: str, statement: str, clients: int) -> Figures:
+def pgbench(run: Run, address: str, user: str, statement: str, clients: int, seconds: int | None = None) -> Figures:
     script, (host, port) = run.folder() / "event.sql", address.split(":")
     script.write_text(f"{PGBENCH_VALUES}{statement};\n")
-    flags = ["--no-vacuum", "--protocol=prepared", f"--client={clients}", "--jobs=2", f"--time={run.seconds()}"]
+    flags = ["--no-vacuum", "--protocol=prepared", f"--client={clients}", "--jobs=2", f"--time={seconds or run.seconds()}"]
     text = output(installed("pgbench"), "-h", host, "-p", port, "-U", user, *flags, "--file", script, user)
     [rate], [mean] = re.findall(r"^tps = ([\d.]+)", text, re.MULTILINE), re.findall(r"latency average = ([\d.]+)", text)
     return {"events/s": float(rate), "mean, ms": float(mean)}
@@ -201,7 +202,35 @@ def searches(run: Run) -> Iterator[Variant]:
     yield Variant(f"a repeated search for one id among {count:,}", turn)
 
 
-PARTS = {"batches": batches, "pgbench": statements, "puts": puts, "copy": loading, "search": searches}
+def updates(run: Run) -> Iterator[Variant]:
+    count, env = run.count("BENCH_ROWS", 1_000_000), {"ISOTHERM_MEMORY_BYTES": str(512 << 20)}
+    cluster = run.cluster(run.binaries[CURRENT], "--postgres", ranges=1, env=env)
+    sql(cluster, f"CREATE TABLE events {COLUMNS}")
+    by_copy(cluster, write_events(cluster.dir, count))
+    sql(cluster, "CREATE COUNTER used ON events (customer, month) SUM (units)")
+    loaded = "SELECT sum(units) FROM events WHERE feature = 'search'"
+    # Its events change the groups of the updated rows.
+    beside = "INSERT INTO events VALUES ('c' || :customer, '2026-03', :id, 'export', :units, now(), true)"
+
+    def turn() -> Figures:
+        before, started = int(str(sql(cluster, loaded)[0][0])), time.monotonic()
+        with ExitStack() as stack:
+            memory = [stack.enter_context(peaks.sampled(node)) for node in cluster.nodes()]
+            update = cluster.start("sql", "UPDATE events SET units = units + 1 WHERE feature = 'search'", "--in-parts", "--timeout", "600s")
+            means = []
+            while update.poll() is None:
+                means.append(pgbench(run, cluster.nodes()[1]["postgres"], "isotherm", beside, 2, seconds=1)["mean, ms"])
+            require(result(update)["count"] == count, "the statement has not changed every row")
+        seconds = time.monotonic() - started
+        require(int(str(sql(cluster, loaded)[0][0])) == before + count, "a row was not changed exactly once")
+        check_counter(sql(cluster, TOTALS)[0])
+        peak = max(own[peaks.ANONYMOUS] for own in memory)
+        return {"rows/s": count / seconds, "mean of the slowest second of events, ms": max(means), peaks.ANONYMOUS: peak}
+
+    yield Variant(f"an `UPDATE` of {count:,} rows in parts", turn)
+
+
+PARTS = {"batches": batches, "pgbench": statements, "puts": puts, "copy": loading, "search": searches, "update": updates}
 
 
 def measure(run: Run) -> None:
