@@ -127,6 +127,7 @@ meta_calls! {
     get_ranges(pb::GetRangesRequest) -> pb::GetRangesResponse;
     get_recovery(&'a MetaLink) -> pb::RecoveryState;
     get_settings(pb::GetSettingsRequest) -> pb::GetSettingsResponse;
+    get_writable_tables(pb::GetWritableTablesRequest) -> pb::GetWritableTablesResponse;
     hot(pb::HotRequest) -> pb::HotResponse;
     list_nodes(pb::ListNodesRequest) -> pb::ListNodesResponse;
     list_operations(pb::ListOperationsRequest) -> pb::ListOperationsResponse;

@@ -4,7 +4,7 @@ use super::meta_calls::Effect;
 use super::{Admin, META_TIMEOUT, NodeState};
 use crate::ClientError;
 use isotherm_proto::TABLES_HEADER;
-use isotherm_proto::internal::ChangeTablesRequest;
+use isotherm_proto::internal::{ChangeTablesRequest, GetWritableTablesRequest};
 use isotherm_proto::v1::QueryRequest;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_types::NodeId;
@@ -17,6 +17,16 @@ impl Admin<'_> {
         let settings = self.settings_without_users().await?.into_iter();
         let tables = settings.filter(|setting| setting.name.starts_with("table."));
         Ok(tables.map(|setting| (setting.name, setting.value)).collect())
+    }
+
+    /// The settings of the tables that this client may write, and the names of those that a counter depends on. It needs no role.
+    /// Not a stable API.
+    #[doc(hidden)]
+    pub async fn writable_declarations(
+        &self,
+    ) -> Result<(BTreeMap<String, String>, Vec<String>), ClientError> {
+        let found = self.read_meta().get_writable_tables(GetWritableTablesRequest {}).await?;
+        Ok((found.settings.into_iter().collect(), found.counted))
     }
 
     /// Gives these tables these declarations in one step, and drops those with an empty one. Fails unless all declarations have the

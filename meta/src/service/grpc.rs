@@ -92,6 +92,13 @@ impl MetaService for Service {
         respond(async { self.get_settings(request.into_inner()) }).await
     }
 
+    async fn get_writable_tables(
+        &self,
+        request: Request<pb::GetWritableTablesRequest>,
+    ) -> RpcResult<pb::GetWritableTablesResponse> {
+        respond(async { self.get_writable_tables(&Principal::of(&request)) }).await
+    }
+
     async fn change_tables(
         &self,
         request: Request<pb::ChangeTablesRequest>,

@@ -42,6 +42,7 @@ responses! {
     ListNodesResponse: Unavailable,
     AllocateIdsResponse: Indeterminate,
     GetSettingsResponse: Unavailable,
+    GetWritableTablesResponse: Unavailable,
     ChangeTablesResponse: Indeterminate,
     ChangeUserResponse: Indeterminate,
     SetSettingResponse: Indeterminate,

@@ -10,8 +10,8 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_schema::{Counter, Table, Tables};
 use isotherm_transport::Principal;
-use isotherm_types::ClusterVersion;
 use isotherm_types::limits::TABLES_MAX;
+use isotherm_types::{ClusterVersion, KeyRange};
 use std::collections::BTreeMap;
 
 /// What one stream of timestamps has told its node about the tables: their digest, and whether they are enforced.
@@ -91,6 +91,33 @@ pub(super) fn check_uncounted(state: &MetaState, name: &str, text: &str) -> Resu
 }
 
 impl Service {
+    /// What `sender` has to know to check its writes before it sends the first.
+    pub(crate) fn get_writable_tables(
+        &self,
+        sender: &Principal,
+    ) -> Result<pb::GetWritableTablesResponse, WireError> {
+        self.parts.meta.leading()?;
+        let declared = BTreeMap::from_iter(self.parts.meta.state().catalog().texts(Kind::Table));
+        let (tables, mut found) =
+            (Tables::of_settings(&declared), pb::GetWritableTablesResponse::default());
+        let may_write = |table: &&Table| {
+            let keys = KeyRange::prefix(&table.key().prefix());
+            sender.grants().is_none_or(|all| {
+                all.iter().any(|own| own.may_write && KeyRange::prefix(&own.prefix).overlaps(&keys))
+            })
+        };
+        for table in tables.iter().filter(may_write) {
+            let (name, mut declaration) = (table.name(), table.declaration().clone());
+            for counter in &mut declaration.counters {
+                (counter.bounds, counter.next_bounds) = (Vec::new(), None);
+            }
+            let text = Table::of(declaration).map_err(invalid)?.to_string();
+            found.settings.insert(format!("{}{name}", Table::SETTING), text);
+            found.counted.extend((!tables.groupings(name).is_empty()).then(|| name.to_owned()));
+        }
+        Ok(found)
+    }
+
     /// Changes declared tables, and records that in the audit log.
     pub(crate) async fn change_tables(
         &self,

@@ -2,13 +2,13 @@
 
 use crate::args::Import;
 use isotherm_client::{Client, ClientError};
-use isotherm_copier::tables::{declared, refusal};
+use isotherm_copier::tables::Declared;
 use isotherm_formats::Line;
-use isotherm_schema::{Encoded, Table, Tables};
+use isotherm_schema::{Encoded, Table};
 use isotherm_types::ValueKind;
 
 pub struct TableRules {
-    tables: Tables,
+    declared: Declared,
     /// The table of `--table`, whose types have a check with advice of its own.
     named: Option<String>,
     /// The same table, if SQL has declared or altered it. Its rows are converted as by `INSERT`.
@@ -18,14 +18,14 @@ pub struct TableRules {
 
 impl TableRules {
     pub async fn read(client: &Client, args: &Import) -> Result<Self, ClientError> {
-        let tables = declared(client).await?;
-        let named = args.table.as_deref().and_then(|name| tables.get(name));
+        let declared = Declared::read(client).await?;
+        let named = args.table.as_deref().and_then(|name| declared.tables.get(name));
         let converts = |table: &&Table| {
             !table.is_plain() && table.fields().all(|column| !column.is_whole_value())
         };
         Ok(Self {
             converting: named.filter(converts).cloned(),
-            tables,
+            declared,
             named: args.table.clone(),
             has_ttl: args.ttl.is_some(),
         })
@@ -52,8 +52,8 @@ impl TableRules {
         let line = self.converted(line);
         let Line::Row(number, key, value, kind, deadline) = &line else { return line };
         let expires = self.has_ttl || deadline.is_some();
-        let Some(why) = refusal(&self.tables, key, value, *kind, expires) else { return line };
-        let named = self.named.as_deref().and_then(|name| self.tables.get(name));
+        let Some(why) = self.declared.refusal(key, value, *kind, expires) else { return line };
+        let named = self.named.as_deref().and_then(|name| self.declared.tables.get(name));
         match named
             .is_some_and(|table| table.has_key(key) && !table.misfits(key, value, *kind).is_empty())
         {

@@ -178,6 +178,13 @@ impl MetaService for Meta {
         Err(Status::unimplemented("not scripted"))
     }
 
+    async fn get_writable_tables(
+        &self,
+        _: Request<pb::GetWritableTablesRequest>,
+    ) -> Result<Response<pb::GetWritableTablesResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn change_tables(
         &self,
         _: Request<pb::ChangeTablesRequest>,

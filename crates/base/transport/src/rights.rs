@@ -78,6 +78,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("HoldSnapshot", Role::Client),
             ("ReleaseSnapshot", Role::Client),
             ("GetHistory", Role::Client),
+            ("GetWritableTables", Role::Client),
             ("GetSettings", Role::Admin),
             ("ChangeTables", Role::Admin),
             ("ChangeUser", Role::Admin),

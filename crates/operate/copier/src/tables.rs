@@ -1,7 +1,7 @@
 //! What the commands that write many rows have to know of the declared tables (ADR 0078).
 //!
-//! Only an administrator may read the declarations, and write the rows that a counter depends on. For other users, the leaders
-//! refuse such a row when it arrives.
+//! Only an administrator may write the rows that a counter depends on. Other users learn the tables that they may write, so that
+//! their commands refuse such a row before the first write.
 
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::Role;
@@ -11,34 +11,67 @@ use isotherm_table_writer::DefineError;
 use isotherm_types::{KeyRange, ValueKind};
 use std::sync::Arc;
 
-/// The declared tables; none if `client` may not read them.
-pub async fn declared(client: &Client) -> Result<Tables, ClientError> {
-    // The audit log would have a refusal for each command.
-    let is_limited = isotherm_net::own_token().is_none()
-        && isotherm_net::own_identity().is_some_and(|own| own.role == Role::Client);
-    if is_limited {
-        return Ok(Tables::default());
-    }
-    match client.admin().declarations().await {
-        Err(error) if error.kind == ErrorKind::Condition => Ok(Tables::default()),
-        settings => Ok(Tables::of_settings(&settings?)),
-    }
+/// The declared tables, as far as a client may write them.
+#[derive(Default)]
+pub struct Declared {
+    /// Those of an administrator are complete.
+    pub tables: Tables,
+    /// The names of the tables whose rows the client may change only with SQL.
+    barred: Vec<String>,
 }
 
-/// Why `tables` would refuse this row, also if it is written by table.
-pub fn refusal(
-    tables: &Tables,
-    key: &[u8],
-    value: &[u8],
-    kind: ValueKind,
-    expires: bool,
-) -> Option<String> {
-    if let Some(table) = counted_table(tables, key).filter(|_| expires) {
-        return Some(format!(
-            "a counter depends on the rows of the table {table}, so they cannot expire"
-        ));
+impl Declared {
+    /// What the meta service tells `client`.
+    pub async fn read(client: &Client) -> Result<Self, ClientError> {
+        // The audit log would have a refusal for each command.
+        let is_limited = isotherm_net::own_token().is_none()
+            && isotherm_net::own_identity().is_some_and(|own| own.role == Role::Client);
+        if !is_limited {
+            match client.admin().declarations().await {
+                Err(error) if error.kind == ErrorKind::Condition => {}
+                all => return Ok(Self { tables: Tables::of_settings(&all?), barred: Vec::new() }),
+            }
+        }
+        match client.admin().writable_declarations().await {
+            Ok((settings, barred)) => Ok(Self { tables: Tables::of_settings(&settings), barred }),
+            // A meta service that refuses this call is of a cluster version that checks no writes.
+            Err(error) if error.kind == ErrorKind::Condition => Ok(Self::default()),
+            Err(error) => Err(error),
+        }
     }
-    tables.check(key, value, kind).err().map(|violation| violation.message)
+
+    /// The parts of `span` in which [`Self::barrier`] can refuse a key.
+    pub(crate) fn barred_within(&self, span: &KeyRange) -> Vec<KeyRange> {
+        let tables = self.barred.iter().filter_map(|name| self.tables.get(name));
+        tables.filter_map(|own| KeyRange::prefix(&own.key().prefix()).intersect(span)).collect()
+    }
+
+    /// Why the client may not change this key with a command, although its rights cover it.
+    pub(crate) fn barrier(&self, key: &[u8]) -> Option<String> {
+        let counter = self.tables.counter_of_key(key).map(|(table, _)| table);
+        let mut names = self.tables.of_key(key).chain(counter).map(Table::name);
+        let name = names.find(|name| self.barred.iter().any(|own| own == name))?;
+        Some(format!(
+            "a counter depends on the table {name}, so this command needs the role admin there: use COPY, INSERT, UPDATE or DELETE FROM {name}"
+        ))
+    }
+
+    /// Why this row would be refused, also if it is written by table.
+    pub fn refusal(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        expires: bool,
+    ) -> Option<String> {
+        if let Some(table) = counted_table(&self.tables, key).filter(|_| expires) {
+            return Some(format!(
+                "a counter depends on the rows of the table {table}, so they cannot expire"
+            ));
+        }
+        let misfit = || self.tables.check(key, value, kind).err().map(|own| own.message);
+        self.barrier(key).or_else(misfit)
+    }
 }
 
 /// The name of the table of a row that has to be written by table.

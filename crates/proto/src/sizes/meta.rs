@@ -357,6 +357,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "meta/src/service/tables.rs",
     ),
     (
+        "isotherm.internal.v1.GetWritableTablesResponse.settings",
+        Within(TABLES),
+        "meta/src/state/catalog/change.rs",
+    ),
+    (
+        "isotherm.internal.v1.GetWritableTablesResponse.counted",
+        Within(TABLES_MAX * 96),
+        "meta/src/state/catalog/change.rs",
+    ),
+    (
         "isotherm.internal.v1.DeclaredTables.settings",
         Within(TABLES),
         "meta/src/state/catalog/change.rs",

@@ -72,6 +72,7 @@ member! {
     list_nodes: ListNodesRequest -> ListNodesResponse,
     allocate_ids: AllocateIdsRequest -> AllocateIdsResponse,
     get_settings: GetSettingsRequest -> GetSettingsResponse,
+    get_writable_tables: GetWritableTablesRequest -> GetWritableTablesResponse,
     change_tables: ChangeTablesRequest -> ChangeTablesResponse,
     change_user: ChangeUserRequest -> ChangeUserResponse,
     set_setting: SetSettingRequest -> SetSettingResponse,

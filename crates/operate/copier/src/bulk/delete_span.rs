@@ -3,9 +3,9 @@
 //! Values that are written meanwhile are kept. After a stop or an error, the pages in flight are awaited and counted, so that the
 //! number of removed keys is exact unless an outcome is unknown.
 
-use crate::tables::{client_error, declared, feeds_counter, within};
+use crate::tables::{Declared, client_error, feeds_counter, within};
 use isotherm_client::{
-    Client, ClientError, DeleteKind, DeleteProgress, ScanOptions, Write, WriteResult,
+    Client, ClientError, DeleteKind, DeleteProgress, ErrorKind, ScanOptions, Write, WriteResult,
 };
 use isotherm_schema::Tables;
 use isotherm_table_writer::TableWriter;
@@ -67,7 +67,9 @@ struct Deletion<'a> {
 
 impl Deletion<'_> {
     async fn run(self, span: KeyRange) -> Result<(), DeleteError> {
-        let tables = declared(self.client).await?;
+        let declared = Declared::read(self.client).await?;
+        self.check_barriers(&declared, &span).await?;
+        let tables = declared.tables;
         let counted =
             Vec::from_iter(within(&tables, &span).filter(|table| feeds_counter(&tables, table)));
         for table in &counted {
@@ -89,6 +91,20 @@ impl Deletion<'_> {
             match prefixes.iter().any(|prefix| prefix.overlaps(&part)) {
                 true => self.delete_uncounted(&tables, part).await?,
                 false => self.delete_all(part).await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_barriers(self, declared: &Declared, span: &KeyRange) -> Result<(), DeleteError> {
+        for span in declared.barred_within(span) {
+            let mut scan =
+                self.client.scan(ScanOptions { span, keys_only: true, ..ScanOptions::default() });
+            while let Some(page) = scan.next_page().await? {
+                if let Some(why) = page.rows.iter().find_map(|(key, _)| declared.barrier(key)) {
+                    return Err(ClientError::new(ErrorKind::Condition, why).into());
+                }
+                self.check_stop()?;
             }
         }
         Ok(())

@@ -7,9 +7,8 @@ use super::step::{UndoStep, Verdict};
 use super::tally::UndoTally;
 use super::undone::Undone;
 use super::write::write;
-use crate::tables::declared;
+use crate::tables::Declared;
 use isotherm_client::{Action, Client, ProtectedTimestamp};
-use isotherm_schema::Tables;
 use isotherm_types::{KeyRange, Timestamp};
 use tokio_util::sync::CancellationToken;
 
@@ -18,7 +17,7 @@ pub struct Undo {
     client: Client,
     span: KeyRange,
     /// The declarations when it began.
-    tables: Tables,
+    declared: Declared,
     hold: ProtectedTimestamp,
     history: History,
     until: Timestamp,
@@ -42,14 +41,14 @@ impl Undo {
         if until < to {
             return Err(UndoError::Reversed);
         }
-        let tables = declared(client).await?;
+        let declared = Declared::read(client).await?;
         // No row is as old as timestamp 1, and unlike for 0, its refusal says where the history begins.
         let hold = client.hold(to.max(Timestamp(1))).await?;
         let history = History::new(client, &span, hold.at(), until);
         Ok(Self {
             client: client.clone(),
             span,
-            tables,
+            declared,
             hold,
             history,
             until,
@@ -84,7 +83,7 @@ impl Undo {
             for step in &steps {
                 if step.is_write() {
                     step.actions().iter().try_for_each(Action::validate)?;
-                    if let Some(why) = step.refusal(&self.tables) {
+                    if let Some(why) = step.refusal(&self.declared) {
                         return Err(UndoError::Misfit(step.key().clone(), why));
                     }
                 }
@@ -132,7 +131,7 @@ impl Undo {
                 done.began = Some(self.client.timestamp().await?);
             }
             let keys = steps.len() as u64;
-            write(&self.client, &self.tables, steps, self.may_be_partial, done).await?;
+            write(&self.client, &self.declared.tables, steps, self.may_be_partial, done).await?;
             on_keys(keys);
         }
         Err(UndoError::Interrupted)
@@ -141,9 +140,9 @@ impl Undo {
     async fn read(&self, batches: &mut Batches<'_>) -> Result<Option<Vec<UndoStep>>, UndoError> {
         let mut steps = batches.read().await?;
         // They follow their rows.
-        steps
-            .iter_mut()
-            .for_each(|steps| steps.retain(|step| !self.tables.is_counter_key(step.key())));
+        steps.iter_mut().for_each(|steps| {
+            steps.retain(|step| !self.declared.tables.is_counter_key(step.key()))
+        });
         for step in steps.iter_mut().flatten() {
             if self.keeps_renewed && step.is_renewed() {
                 step.verdict = Verdict::Spared;

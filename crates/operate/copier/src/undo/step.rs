@@ -1,6 +1,6 @@
 //! Decides what becomes of one key.
 
-use crate::tables::{counted_table, refusal};
+use crate::tables::{Declared, counted_table};
 use isotherm_client::values::{Stored, ValueOp};
 use isotherm_client::{Action, Change, Entry};
 use isotherm_schema::Tables;
@@ -74,10 +74,10 @@ impl UndoStep {
         self.change.previous.as_ref().filter(|_| !self.has_expired)
     }
 
-    /// Why `tables` refuse the old row of a step that needs a write.
-    pub fn refusal(&self, tables: &Tables) -> Option<String> {
-        let old = self.old_row()?;
-        refusal(tables, self.key(), &old.value, old.kind, old.expires_at.is_some())
+    /// Why a step that needs a write would be refused.
+    pub fn refusal(&self, declared: &Declared) -> Option<String> {
+        let Some(old) = self.old_row() else { return declared.barrier(self.key()) };
+        declared.refusal(self.key(), &old.value, old.kind, old.expires_at.is_some())
     }
 
     /// A step that needs a write as a write by table, if a counter depends on its row.

@@ -16,7 +16,7 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 /// Methods that every user with some right may call. They neither take nor return keys of others; routes are clipped.
-const WITHOUT_KEYS: [&str; 15] = [
+const WITHOUT_KEYS: [&str; 16] = [
     "Timestamp",
     "EarlyTimestamp",
     "Hold",
@@ -32,6 +32,7 @@ const WITHOUT_KEYS: [&str; 15] = [
     "HoldSnapshot",
     "ReleaseSnapshot",
     "GetHistory",
+    "GetWritableTables",
 ];
 
 /// Messages whose bytes are all keys of `orders/`: one for each combination of the cases of its `oneof`s, at any depth.
