@@ -2,7 +2,7 @@
 
 use super::session::may_write;
 use crate::failure::Failure;
-use isotherm_types::limits::SQL_BYTES_MAX;
+use isotherm_gateway::WRITE_BYTES_MAX;
 
 /// Some editors begin a file with this mark.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -63,9 +63,9 @@ impl Splitter {
         if self.place == LexState::Code && byte == b';' {
             return self.take();
         }
-        if self.text.len() == SQL_BYTES_MAX {
+        if self.text.len() == WRITE_BYTES_MAX {
             return Err(Failure::usage(format!(
-                "the statement has more than {SQL_BYTES_MAX} bytes: shorten it, or add a missing ; or quote"
+                "the statement has more than {WRITE_BYTES_MAX} bytes: shorten it, or add a missing ; or quote"
             )));
         }
         self.text.push(byte);
@@ -146,8 +146,8 @@ mod tests {
 
     #[test]
     fn long_statement_is_refused_before_its_end() {
-        assert_eq!(split(&format!("{0};\n{0};", "a".repeat(SQL_BYTES_MAX))).len(), 2);
+        assert_eq!(split(&format!("{0};\n{0};", "a".repeat(WRITE_BYTES_MAX))).len(), 2);
         let mut splitter = Splitter::default();
-        assert!((0..=SQL_BYTES_MAX).any(|_| splitter.push(b'a').is_err()));
+        assert!((0..=WRITE_BYTES_MAX).any(|_| splitter.push(b'a').is_err()));
     }
 }
