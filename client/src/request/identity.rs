@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::retry::Attempts;
 use crate::session::Ticket;
 use crate::{ClientError, ErrorKind};
+use futures::FutureExt;
 use isotherm_types::{REQUEST_SEQ, SessionId, Timestamp, WriteId};
 
 /// The source of the identity of a write.
@@ -40,9 +41,12 @@ impl Client {
     ) -> Result<Option<WriteId>, ClientError> {
         let Some(request) = request else { return Ok(None) };
         let id = write_id(request)?;
-        if id.issued_at > self.connection.newest_ts()
-            && id.issued_at > attempts.within(self.connection.fetch_timestamp()).await?
-        {
+        let is_known = || id.issued_at <= self.connection.newest_ts();
+        if !is_known() {
+            // An early timestamp saves the round of a quorum. Even if its issuer was deposed, all later ones lie above it.
+            attempts.within(Box::pin(self.connection.early_timestamp().map(Ok))).await?;
+        }
+        if !is_known() && id.issued_at > attempts.within(self.connection.fetch_timestamp()).await? {
             let message =
                 "request_since was not issued yet: use a timestamp from an earlier response";
             return Err(ClientError::new(ErrorKind::TsTooNew, message));
