@@ -4,9 +4,9 @@
 //! guards that copy, so it stays within one range, and a cached value can only cost an attempt.
 
 use bytes::Bytes;
+use foldhash::HashMap;
 use isotherm_types::Key;
 use isotherm_values::Total;
-use std::collections::HashMap;
 use std::mem::take;
 
 /// Each of the two generations of the cache has at most this size.

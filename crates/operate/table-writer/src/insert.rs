@@ -7,6 +7,7 @@ use crate::change::{Outcome, Refusal};
 use crate::lowering::{Lowering, RowStep, RowWrite, Snapshot};
 use crate::writer::{ATTEMPTS_MAX, Sent, TableWriter, contended, options};
 use bytes::Bytes;
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -14,7 +15,6 @@ use isotherm_client::{Action, ClientError};
 use isotherm_schema::{Row, Table, Tables};
 use isotherm_types::{Key, ValueKind};
 use isotherm_values::Stored;
-use std::collections::{HashMap, HashSet};
 use std::mem::take;
 
 /// Most rows and bytes of a bundle.

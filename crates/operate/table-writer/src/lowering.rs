@@ -3,6 +3,7 @@
 use crate::bounds::{NoRow, limit_of};
 use crate::change::{Commit, OverLimit, Refusal};
 use bytes::Bytes;
+use foldhash::HashMap;
 use isotherm_client::Action;
 use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_plan::value::Value;
@@ -10,7 +11,7 @@ use isotherm_schema::{GroupBound, GroupLimit, Grouping, Table, Tables};
 use isotherm_types::{Key, Timestamp, ValueKind, fault};
 use isotherm_values::ops::attempt::GuardReason;
 use isotherm_values::{Stored, Tally, Total, ValueOp, decimal_text};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 /// Rows as of one timestamp. A key that it lacks is absent.
 #[derive(Debug, Clone, Default)]

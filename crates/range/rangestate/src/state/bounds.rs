@@ -9,11 +9,11 @@
 use super::evaluate::met;
 use crate::command::{OpResult, TooLarge, WriteOutcome};
 use crate::ops::{Op, Row};
+use foldhash::{HashMap, HashMapExt};
 use isotherm_storage::{Overlay, StorageError};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use isotherm_types::{ClusterVersion, Timestamp};
 use isotherm_values::{Stored, scan_work};
-use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
 /// request with a single condition is not limited.
@@ -105,7 +105,8 @@ fn is_harmless(request: &[impl AsRef<Op>], overlay: &mut Overlay) -> Result<bool
     }
     for op in request.iter().map(AsRef::as_ref) {
         let bounds = op.bounds();
-        if matches!(op, Op::Value(_))
+        // A tally is the only one of them whose result is small whatever it meets.
+        if (matches!(op, Op::Value(_)) && op.as_tally().is_none())
             || bounds.may_return_value
             || bounds.written_bytes.max(overlay.value_bytes(op.key())? as usize) > VALUE_BYTES_MAX
         {
