@@ -13,14 +13,17 @@ use crate::execute::{Gateway, ReadMemory};
 use crate::request::Now;
 use crate::table_writes::time_of;
 use futures::future::BoxFuture;
-use isotherm_pgtypes::Column;
+use isotherm_client::with_deadline;
+use isotherm_pgtypes::{Column, SqlState};
 use isotherm_plan::value::Value;
 use isotherm_sql::dml::{Candidate, Rights, WritePlan};
+use isotherm_task::AbortOnDropHandle;
 use isotherm_transport::Principal;
 use std::mem::take;
 use std::sync::Arc;
 
-/// A running `COPY FROM`. Dropping it leaves only the parts that it has committed.
+/// A running `COPY FROM`. It writes one part while it takes the rows of the next. Dropping it leaves only the parts that it has
+/// committed, and the one whose commit is on its way.
 pub struct CopyIn {
     gateway: Gateway,
     options: WriteOptions,
@@ -28,6 +31,9 @@ pub struct CopyIn {
     columns: Vec<Column>,
     run: Arc<Run>,
     parts: Parts,
+    /// Writes a part, and returns what replaces `parts`.
+    in_flight: Option<AbortOnDropHandle<Result<Parts, Setback>>>,
+    in_flight_bytes: usize,
     waiting: Vec<(u64, Candidate)>,
     waiting_bytes: usize,
     memory: ReadMemory,
@@ -60,6 +66,8 @@ impl Gateway {
                 columns: run.planned.plan.copied_columns(),
                 parts: Parts::new(run.clone(), None),
                 run,
+                in_flight: None,
+                in_flight_bytes: 0,
                 waiting: Vec::new(),
                 waiting_bytes: 0,
                 memory: self.read_memory(),
@@ -80,9 +88,42 @@ impl CopyIn {
         rows: Vec<(u64, Vec<Value>)>,
     ) -> BoxFuture<'_, Result<(), GatewayError>> {
         Box::pin(async move {
-            let outcome = self.take_rows(rows).await;
+            let outcome = match self.take_rows(rows).await {
+                // The part in flight has earlier lines, so its error comes first.
+                Err(setback) => self.await_part().await.and(Err(setback)),
+                taken => taken,
+            };
             outcome.map_err(|own| after_parts(own, &self.options.progress))
         })
+    }
+
+    /// Waits for the part in flight. Only then does its progress say what stays of a copy that has failed.
+    pub async fn settle(&mut self) -> Result<(), GatewayError> {
+        self.await_part().await.map_err(|own| after_parts(own, &self.options.progress))
+    }
+
+    /// Cancel-safe.
+    async fn await_part(&mut self) -> Result<(), Setback> {
+        let Some(task) = &mut self.in_flight else { return Ok(()) };
+        let ended = task.await;
+        self.in_flight = None;
+        let why = "it is unknown whether the last part was written: see the log of the node";
+        self.parts = ended.map_err(|_| SqlState::STATEMENT_COMPLETION_UNKNOWN.error(why))??;
+        Ok(())
+    }
+
+    fn begin_part(&mut self) {
+        self.in_flight_bytes = self.waiting_bytes;
+        let (all, mut parts) = (self.take_waiting(), self.parts.clone());
+        let (gateway, options, sender) =
+            (self.gateway.clone(), self.options.clone(), self.sender.clone());
+        let writing = async move {
+            let call = Call { gateway: &gateway, options: &options, sender: &sender };
+            parts.write(call, &all).await?;
+            Ok(parts)
+        };
+        let task = isotherm_task::spawn(with_deadline(None, writing));
+        self.in_flight = Some(AbortOnDropHandle::new(task));
     }
 
     async fn take_rows(&mut self, rows: Vec<(u64, Vec<Value>)>) -> Result<(), Setback> {
@@ -92,12 +133,11 @@ impl CopyIn {
             self.waiting_bytes += candidate.size_bytes();
             self.waiting.push((line, candidate));
             self.run.check_size(self.waiting.len(), self.waiting_bytes)?;
-            self.memory.grow_to(self.waiting_bytes)?;
+            self.memory.grow_to(self.waiting_bytes + self.in_flight_bytes)?;
             let is_full = self.waiting.len() >= PART_ROWS || self.waiting_bytes >= PART_BYTES;
             if self.options.in_parts && is_full {
-                let all = self.take_waiting();
-                let Self { gateway, options, sender, parts, .. } = &mut *self;
-                parts.write(Call { gateway, options, sender }, &all).await?;
+                self.await_part().await?;
+                self.begin_part();
             }
         }
         Ok(())
@@ -109,10 +149,10 @@ impl CopyIn {
     }
 
     /// Commits the rows that are left, or adds them to a block.
-    pub fn finish(
-        mut self,
-        block: Option<&mut Block>,
-    ) -> BoxFuture<'_, Result<Written, GatewayError>> {
+    pub fn finish<'a>(
+        &'a mut self,
+        block: Option<&'a mut Block>,
+    ) -> BoxFuture<'a, Result<Written, GatewayError>> {
         Box::pin(async move {
             let outcome = self.write_rest(block).await;
             outcome.map_err(|own| after_parts(own, &self.options.progress))
@@ -120,6 +160,7 @@ impl CopyIn {
     }
 
     async fn write_rest(&mut self, block: Option<&mut Block>) -> Result<Written, Setback> {
+        self.await_part().await?;
         let all = self.take_waiting();
         let Self { gateway, options, sender, parts, run, .. } = self;
         let (call, rows) = (Call { gateway, options, sender }, (&all, 0..all.len()));

@@ -17,6 +17,7 @@ pub(super) const PART_ROWS: usize = 2000;
 /// A part ends with the step that reaches this memory.
 pub(super) const PART_BYTES: usize = 2 << 20;
 
+#[derive(Clone)]
 pub(super) struct Parts {
     run: Arc<Run>,
     /// The newest declarations. The rows of the table mean by them what they did for the plan.

@@ -4,7 +4,7 @@ use super::halt::{Halt, Interrupts, write_while_connected};
 use super::state::Session;
 use crate::command::CopyFrom;
 use crate::socket::{End, Socket};
-use isotherm_gateway::{SqlValue, Written};
+use isotherm_gateway::{CopyIn, SqlValue, Written};
 use isotherm_pgtypes::{CopyReader, Datum, PgError, SqlState};
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::copy::CopyInResponse;
@@ -35,14 +35,32 @@ impl Session {
         interrupts: &Interrupts,
         socket: &mut Socket,
     ) -> Result<Written, Halt> {
-        let (options, idle_limit) = (self.write_options(self.block.is_none()), self.idle_limit());
+        let options = self.write_options(self.block.is_none());
         let beginning = self.gateway.begin_copy(table, columns, &options, &self.login.sender);
         let mut sink =
             interrupts.around(write_while_connected(socket, Box::pin(beginning))).await?;
-        let mut reader =
+        let reader =
             CopyReader::new(table, sink.columns(), layout.clone(), self.state.zone().clone())?;
         let (code, width) = (layout.format().code(), sink.columns().len());
         socket.send(&CopyInResponse::new(code as i8, width as i16, vec![code; width]));
+        let copied = self.receive_rows(&mut sink, reader, interrupts, socket).await;
+        if let Err(Halt::Failed(_)) = copied
+            && let Err(earlier) = sink.settle().await.map_err(PgError::from)
+            && earlier.state != SqlState::QUERY_CANCELED
+        {
+            return Err(earlier.into());
+        }
+        copied
+    }
+
+    async fn receive_rows(
+        &mut self,
+        sink: &mut CopyIn,
+        mut reader: CopyReader,
+        interrupts: &Interrupts,
+        socket: &mut Socket,
+    ) -> Result<Written, Halt> {
+        let idle_limit = self.idle_limit();
         let (mut memory, mut is_done) = (self.gateway.read_memory(), false);
         while !is_done {
             let receiving = async {
@@ -72,7 +90,7 @@ impl Session {
                 interrupts.around_write(&self.progress, pushing).await?;
             }
         }
-        let finishing = write_while_connected(socket, Box::pin(sink.finish(self.block.as_mut())));
+        let finishing = write_while_connected(socket, sink.finish(self.block.as_mut()));
         interrupts.around_write(&self.progress, finishing).await
     }
 }

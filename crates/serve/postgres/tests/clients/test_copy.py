@@ -118,3 +118,22 @@ def test_large_copy_runs_in_parts_only_on_request(isotherm: Server) -> None:
         with connection.cursor().copy("COPY pairs (id, note) FROM STDIN"):
             connection.pgconn.put_copy_data(data)
         assert len(rows(isotherm, "pairs")) == 12_000
+
+
+@pytest.mark.parametrize(
+    ("changed", "error", "stored"),
+    [
+        ({4200: "x\ta"}, psycopg.errors.InvalidTextRepresentation, 4000),
+        ({4200: "4200\ta\tb"}, psycopg.errors.BadCopyFileFormat, 4000),
+        ({2500: "1\ta", 4200: "x\ta"}, psycopg.errors.UniqueViolation, 2000),
+    ],
+)
+def test_copy_in_parts_fails_at_its_first_bad_line_and_counts_what_stays(isotherm, changed, error, stored):
+    data = "".join(changed.get(n, f"{n}\ta") + "\n" for n in range(1, 7000))
+    with psycopg.connect(isotherm.url, autocommit=True) as connection:
+        connection.execute(PAIRS)
+        connection.execute("SET isotherm.in_parts = on")
+        with pytest.raises(error) as refusal, connection.cursor().copy("COPY pairs (id, note) FROM STDIN") as sink:
+            sink.write(data)
+        count = len(rows(isotherm, "pairs"))
+        assert count == stored and f"{count} rows are written in parts and stay, up to line {count}" in str(refusal.value)
