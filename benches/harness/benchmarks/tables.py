@@ -34,8 +34,13 @@ WITH_COUNTER = f"""WITH new AS ({INSERT} RETURNING customer, month, units)
 TOTALS = "SELECT (SELECT sum(units) FROM used), sum(units), count(*) FROM events"
 
 
-def sql(cluster: Cluster, statement: str) -> list[list[object]]:
-    return list((cluster.run("sql", statement, "--timeout", "300s") or {}).get("rows", []))
+def sql(cluster: Cluster, statement: str, *flags: str) -> list[list[object]]:
+    return list((cluster.run("sql", statement, "--timeout", "300s", *flags) or {}).get("rows", []))
+
+
+def totals(cluster: Cluster) -> list[object]:
+    """An ordinary total would make the nodes store columns, whose upkeep only the writes by table would then pay for."""
+    return sql(cluster, TOTALS, "--no-index")[0]
 
 
 def metering(run: Run, names: Sequence[str]) -> Cluster:
@@ -49,8 +54,8 @@ def metering(run: Run, names: Sequence[str]) -> Cluster:
     return cluster
 
 
-def check_counter(totals: Sequence[object]) -> None:
-    counted, summed, count = map(str, totals)
+def check_counter(row: Sequence[object]) -> None:
+    counted, summed, count = map(str, row)
     require(counted == summed and int(count), f"the counters have {counted} units, and the {count} events {summed}")
 
 
@@ -75,7 +80,7 @@ def batches(run: Run) -> Iterator[Variant]:
     def turn(workload: str) -> Figures:
         found = costing(cluster, partial(load, run, cluster, workload, "--clients", 4), run.seconds(), "events/s")
         if workload == "inserts":
-            check_counter(sql(cluster, TOTALS)[0])
+            check_counter(totals(cluster))
         return found
 
     yield Variant("batches of 250: `Insert`", partial(turn, "inserts"), base)
@@ -108,7 +113,7 @@ def statements(run: Run) -> Iterator[Variant]:
 
     def ours(clients: int) -> Figures:
         found = pgbench(run, cluster.nodes()[0]["postgres"], "isotherm", INSERT, clients)
-        check_counter(sql(cluster, TOTALS)[0])
+        check_counter(totals(cluster))
         return found
 
     def theirs(clients: int) -> Figures:
@@ -223,7 +228,7 @@ def updates(run: Run) -> Iterator[Variant]:
             require(result(update)["count"] == count, "the statement has not changed every row")
         seconds = time.monotonic() - started
         require(int(str(sql(cluster, loaded)[0][0])) == before + count, "a row was not changed exactly once")
-        check_counter(sql(cluster, TOTALS)[0])
+        check_counter(totals(cluster))
         peak = max(own[peaks.ANONYMOUS] for own in memory)
         return {"rows/s": count / seconds, "mean of the slowest second of events, ms": max(means), peaks.ANONYMOUS: peak}
 
