@@ -40,6 +40,11 @@ impl Declared {
         }
     }
 
+    /// Whether the client may change the rows of this table only with SQL.
+    pub(crate) fn is_barred(&self, table: &str) -> bool {
+        self.barred.iter().any(|own| own == table)
+    }
+
     /// The parts of `span` in which [`Self::barrier`] can refuse a key.
     pub(crate) fn barred_within(&self, span: &KeyRange) -> Vec<KeyRange> {
         let tables = self.barred.iter().filter_map(|name| self.tables.get(name));
@@ -50,7 +55,7 @@ impl Declared {
     pub(crate) fn barrier(&self, key: &[u8]) -> Option<String> {
         let counter = self.tables.counter_of_key(key).map(|(table, _)| table);
         let mut names = self.tables.of_key(key).chain(counter).map(Table::name);
-        let name = names.find(|name| self.barred.iter().any(|own| own == name))?;
+        let name = names.find(|name| self.is_barred(name))?;
         Some(format!(
             "a counter depends on the table {name}, so this command needs the role admin there: use COPY, INSERT, UPDATE or DELETE FROM {name}"
         ))

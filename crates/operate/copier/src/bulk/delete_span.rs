@@ -69,10 +69,10 @@ impl Deletion<'_> {
     async fn run(self, span: KeyRange) -> Result<(), DeleteError> {
         let declared = Declared::read(self.client).await?;
         self.check_barriers(&declared, &span).await?;
-        let tables = declared.tables;
+        let tables = &declared.tables;
         let counted =
-            Vec::from_iter(within(&tables, &span).filter(|table| feeds_counter(&tables, table)));
-        for table in &counted {
+            Vec::from_iter(within(tables, &span).filter(|table| feeds_counter(tables, table)));
+        for table in counted.iter().filter(|table| !declared.is_barred(table.name())) {
             let before = *self.count.borrow();
             let mut on_part = |deleted| self.note(before + deleted);
             let writer = TableWriter::new(self.client.clone());
@@ -89,7 +89,7 @@ impl Deletion<'_> {
         );
         for part in span.split_at(&Vec::from_iter(inner)).unwrap_or_else(|| vec![span.clone()]) {
             match prefixes.iter().any(|prefix| prefix.overlaps(&part)) {
-                true => self.delete_uncounted(&tables, part).await?,
+                true => self.delete_uncounted(tables, part).await?,
                 false => self.delete_all(part).await?,
             }
         }
