@@ -44,13 +44,14 @@ impl Session {
         let (code, width) = (layout.format().code(), sink.columns().len());
         socket.send(&CopyInResponse::new(code as i8, width as i16, vec![code; width]));
         let copied = self.receive_rows(&mut sink, reader, interrupts, socket).await;
-        if let Err(Halt::Failed(_)) = copied
-            && let Err(earlier) = sink.settle().await.map_err(PgError::from)
-            && earlier.state != SqlState::QUERY_CANCELED
-        {
-            return Err(earlier.into());
+        let Err(Halt::Failed(error)) = &copied else { return copied };
+        if error.state == SqlState::QUERY_CANCELED {
+            self.progress.stop();
         }
-        copied
+        match sink.settle().await.map_err(PgError::from) {
+            Err(earlier) if earlier.state != SqlState::QUERY_CANCELED => Err(earlier.into()),
+            _ => copied,
+        }
     }
 
     async fn receive_rows(
