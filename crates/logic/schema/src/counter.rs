@@ -82,7 +82,7 @@ pub struct Counter {
     /// The digest of the statement that has not finished changing it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<u64>,
-    /// A number that the last build has chosen, so that no other one has the same declarations.
+    /// A number that the last build or `DROP` has chosen, so that no other one has the same declarations.
     pub builder: u64,
     /// The timestamp from which its groups are complete. 0 until it is first built.
     pub built_at: u64,

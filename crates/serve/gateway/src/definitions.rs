@@ -125,6 +125,7 @@ fn begin_change(
             let mut declaration = earlier.unwrap_or_else(|| old.declaration().clone());
             for own in declaration.counters.iter_mut().filter(|own| own.name == counter) {
                 (own.state, own.statement) = (CounterState::Dropping, Some(statement));
+                own.builder = at.get();
             }
             (old.name().to_owned(), declaration)
         }
