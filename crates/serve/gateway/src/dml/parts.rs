@@ -42,7 +42,7 @@ impl Parts {
             let (line, last) = &all[next - 1];
             let place = match self.run.planned.plan.verb() {
                 Verb::Insert => String::new(),
-                Verb::Copy => format!(", up to line {line}"),
+                Verb::Copy => format!(", up to the row that begins in line {line}"),
                 Verb::Update | Verb::Delete => {
                     let key = last.key.get(call.options.namespace.len()..).unwrap_or_default();
                     let key = String::from_utf8_lossy(key).replace('\'', "''");

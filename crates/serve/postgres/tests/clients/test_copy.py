@@ -136,4 +136,5 @@ def test_copy_in_parts_fails_at_its_first_bad_line_and_counts_what_stays(isother
         with pytest.raises(error) as refusal, connection.cursor().copy("COPY pairs (id, note) FROM STDIN") as sink:
             sink.write(data)
         count = len(rows(isotherm, "pairs"))
-        assert count == stored and f"{count} rows are written in parts and stay, up to line {count}" in str(refusal.value)
+        assert count == stored
+        assert f"{count} rows are written in parts and stay, up to the row that begins in line {count}" in str(refusal.value)
