@@ -237,7 +237,10 @@ impl Counter {
             CounterState::Dropping => {
                 "is being dropped: if that was interrupted, repeat DROP COUNTER".to_owned()
             }
-            CounterState::Building | CounterState::Stale => {
+            CounterState::Stale => format!(
+                "is not built since a restore began: if that was interrupted, repeat it with --resume, and if it has ended, run `isotherm table check {name} --repair`"
+            ),
+            CounterState::Building => {
                 format!(
                     "is not built yet: if nothing is building it, run `isotherm table check {name} --repair`"
                 )
