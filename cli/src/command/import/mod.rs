@@ -232,11 +232,12 @@ fn print(
 }
 
 /// Part of the error of an import that ended early: what was written, and how to continue.
-fn resume_advice(rows: u64, line: Option<u64>, import_id: Option<u64>) -> String {
+fn resume_advice(rows: u64, line: Option<u64>, import_id: Option<u64>, code: u8) -> String {
+    let run = if code == CONDITION { "Remove the cause, and run" } else { "Run" };
     let all = line.map(|line| format!(", including all up to line {line}")).unwrap_or_default();
     let flag = import_id.map(|id| format!(" with --resume {id}")).unwrap_or_default();
     format!(
-        "{rows} rows were written{all}. Run the same import again{flag}: its result \
+        "{rows} rows were written{all}. {run} the same import again{flag}: its result \
          is the same as without the interruption"
     )
 }
@@ -275,14 +276,14 @@ async fn write_all(
         .bulk_writer
         .written_up_to()
         .saturating_sub(shares_lines.load(Ordering::Relaxed).into());
-    let advice = resume_advice(rows, has_lines.then_some(line), import_id);
+    let advice = |code| resume_advice(rows, has_lines.then_some(line), import_id, code);
     let is_interrupted = added.is_none();
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {
         let Failure { code, message } = error.into();
-        return Err(Failure::new(code, format!("{message}\n{advice}")));
+        return Err(Failure::new(code, format!("{message}\n{}", advice(code))));
     }
     if is_interrupted {
-        return Err(Failure::new(INTERRUPTED, format!("interrupted; {advice}")));
+        return Err(Failure::new(INTERRUPTED, format!("interrupted; {}", advice(INTERRUPTED))));
     }
     reader.await?.map(|_| rows).map_err(|error| {
         output::stderr_line(&format!(

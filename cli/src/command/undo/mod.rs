@@ -130,7 +130,7 @@ impl UndoCommand<'_> {
                 CONDITION,
                 format!("{error}. Change the table first, or undo a narrower prefix"),
             ),
-            UndoError::Conflict => Failure::new(CONDITION, error),
+            UndoError::Conflict | UndoError::NeedsAdmin(_) => Failure::new(CONDITION, error),
             UndoError::Interrupted => Failure::new(INTERRUPTED, error),
             UndoError::Client(error) if error.kind == ErrorKind::SnapshotTooOld => {
                 self.needs_history = false;

@@ -83,6 +83,9 @@ impl Undo {
             for step in &steps {
                 if step.is_write() {
                     step.actions().iter().try_for_each(Action::validate)?;
+                    if self.declared.barrier(step.key()).is_some() {
+                        return Err(UndoError::NeedsAdmin(step.key().clone()));
+                    }
                     if let Some(why) = step.refusal(&self.declared) {
                         return Err(UndoError::Misfit(step.key().clone(), why));
                     }

@@ -74,9 +74,9 @@ impl UndoStep {
         self.change.previous.as_ref().filter(|_| !self.has_expired)
     }
 
-    /// Why a step that needs a write would be refused.
+    /// Why the tables refuse the old row of a step that needs a write.
     pub fn refusal(&self, declared: &Declared) -> Option<String> {
-        let Some(old) = self.old_row() else { return declared.barrier(self.key()) };
+        let old = self.old_row()?;
         declared.refusal(self.key(), &old.value, old.kind, old.expires_at.is_some())
     }
 

@@ -22,6 +22,7 @@ async fn imports(operator: &Operated, client: &Client) {
         ("acme,e4,1\nacme,e5,\n", "", "not-null"),
         ("acme,e4,1\n", "--ttl 1h", "cannot expire"),
         ("acme,e4,67\n", "", "66 of 100 remain"),
+        ("acme,e4,67\n", "", "Remove the cause"),
     ] {
         let refused = import(operator, rows, flags);
         assert!(refused.code != 0 && refused.err.contains(why), "{refused:?}");

@@ -54,15 +54,14 @@ async fn commands_of_a_limited_user_refuse_a_counted_row_before_they_change_a_ke
     execute(&all, "INSERT INTO events VALUES ('acme', 'e3', 3)").await;
     let file = dir.path().join("rows.tsv");
     std::fs::write(&file, "events/acme/e4\t{\"units\":1}\n").unwrap();
-    for (line, table) in [
-        ("delete --prefix events/acme/ --yes".to_owned(), "events"),
-        ("delete --prefix quotas/ --yes".to_owned(), "quotas"),
-        (format!("undo --prefix events/acme/ --to {before} --yes"), "events"),
-        (format!("import {}", file.display()), "events"),
+    for (line, advice) in [
+        ("delete --prefix events/acme/ --yes".to_owned(), "DELETE FROM events"),
+        ("delete --prefix quotas/ --yes".to_owned(), "DELETE FROM quotas"),
+        (format!("undo --prefix events/acme/ --to {before} --yes"), "ask an administrator"),
+        (format!("import {}", file.display()), "use COPY"),
     ] {
         let refused = acme.run(&line);
-        let advice = format!("DELETE FROM {table}");
-        assert!(refused.code != 0 && refused.err.contains(&advice), "{line}: {refused:?}");
+        assert!(refused.code != 0 && refused.err.contains(advice), "{line}: {refused:?}");
         assert_eq!(all.get(note).await.unwrap().unwrap().value, "kept", "{line}");
     }
     acme.ok("delete --prefix events/acme/a/ --yes");
