@@ -64,7 +64,8 @@ impl Gateway {
 
     /// Refuses a span that has keys of a table on which a counter depends. Its leader would refuse those only after others are gone.
     async fn check_uncounted(&self, span: &KeyRange) -> Result<(), GatewayError> {
-        let Some(tables) = self.declarations.enforced() else { return Ok(()) };
+        // A node learns of a counter only with its next timestamp.
+        let tables = self.tables_at(self.client.timestamp().await?).await?;
         let counted = Vec::from_iter(
             tables.iter().filter(|table| !tables.groupings(table.name()).is_empty()),
         );
