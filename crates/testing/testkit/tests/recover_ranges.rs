@@ -1,6 +1,6 @@
 //! `recover plan`, `apply` and `acknowledge`, after the loss of nodes.
 
-use crate::checked_writes::{COUNTED, assert_used, execute};
+use crate::checked_writes::execute;
 use crate::common::operated::{Operated, with_members};
 use crate::common::script::CommandOutput;
 use crate::common::sql_answer::answer;
@@ -76,7 +76,9 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     operator.lose_disks(&LOST[..1]);
     let client = client(&operator.cluster);
     operator.eventually_ok("put 0a 3");
-    execute(&client, COUNTED).await;
+    let counted = "CREATE TABLE events (id text PRIMARY KEY, units bigint) WITH (key = 'E/{id}');
+        CREATE COUNTER used ON events () SUM (units) MAX 100; INSERT INTO events VALUES ('e1', 30)";
+    execute(&client, counted).await;
     let written = client.put("0b", "4").await.unwrap();
     let mut watch = client.watch(of_prefix("0"));
     changes_up_to(&mut watch, written).await;
@@ -114,10 +116,10 @@ async fn rows_replicas_and_indexes_return_after_two_of_three_nodes_are_lost() {
     assert_eq!(answer(&client, r#"SELECT sum(_value) FROM "" WHERE _key LIKE '0%'"#).await, "7");
 
     operator.ok("table check events");
-    execute(&client, "INSERT INTO events VALUES ('acme', 'e3', 3)").await;
-    let over = client.execute_sql("INSERT INTO events VALUES ('acme', 'e4', 68)").await;
+    execute(&client, "INSERT INTO events VALUES ('e2', 3)").await;
+    let over = client.execute_sql("INSERT INTO events VALUES ('e3', 68)").await;
     assert_eq!(over.unwrap_err().sqlstate(), Some("23514"));
-    assert_used(&client, "acme 33; bolt 5").await;
+    assert_eq!(answer(&client, "SELECT count, units FROM used").await, "2 33");
 }
 
 #[tokio::test(flavor = "multi_thread")]
