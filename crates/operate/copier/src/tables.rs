@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// The declared tables, as far as a client may write them.
 #[derive(Default)]
 pub struct Declared {
-    /// Those of an administrator are complete.
+    /// An administrator gets all tables, and the bounds of their counters.
     pub tables: Tables,
     /// The names of the tables whose rows the client may change only with SQL.
     barred: Vec<String>,
