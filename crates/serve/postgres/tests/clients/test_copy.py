@@ -128,7 +128,9 @@ def test_large_copy_runs_in_parts_only_on_request(isotherm: Server) -> None:
         ({2500: "1\ta", 4200: "x\ta"}, psycopg.errors.UniqueViolation, 2000),
     ],
 )
-def test_copy_in_parts_fails_at_its_first_bad_line_and_counts_what_stays(isotherm, changed, error, stored):
+def test_copy_in_parts_fails_at_its_first_bad_line_and_counts_what_stays(
+    isotherm: Server, changed: dict[int, str], error: type[psycopg.Error], stored: int
+) -> None:
     data = "".join(changed.get(n, f"{n}\ta") + "\n" for n in range(1, 7000))
     with psycopg.connect(isotherm.url, autocommit=True) as connection:
         connection.execute(PAIRS)
