@@ -26,10 +26,10 @@ all)
     scripts/deps.sh postgres postgres-clients jdbc pgx node rails
     environment=$(scripts/deps.sh --dir postgres-clients)/python
     tests=("$CLIENTS" --ignore "$CLIENTS/test_superset.py")
+    export CLASSPATH=$out:/usr/share/java/postgresql.jar
     javac -Xlint:all -Werror -d "$out" $CLIENTS/*.java
     GO111MODULE=off GOPATH=${GOPATH:-}:/usr/share/gocode go build -o "$out/pgx-metering" $CLIENTS/pgx_metering.go
     export ISOTHERM_PGX=$out/pgx-metering
-    export CLASSPATH=$out:/usr/share/java/postgresql.jar
     ;;
 superset)
     scripts/deps.sh postgres superset node

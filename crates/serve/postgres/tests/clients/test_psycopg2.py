@@ -46,7 +46,7 @@ def test_copy_error_and_reset(alike: Alike) -> None:
     def ask(server: Server) -> object:
         with closing(psycopg2.connect(server.url)) as connection, connection.cursor() as cursor:
             with pytest.raises(psycopg2.Error) as error:
-                cursor.copy_from(io.StringIO("a\n"), "customers", columns=["id"])
+                cursor.copy_from(io.StringIO("1\ttoo many\n"), "customers", columns=["id"])
             connection.reset()
             file = io.StringIO()
             cursor.copy_to(file, "customers", sep="|", columns=["name", "Credit Limit"])
