@@ -74,7 +74,8 @@ impl Operated {
     #[track_caller]
     pub fn assert_serves(&self) {
         let rows = self.ok("scan --from a --to { --timeout 20s").out;
-        assert_eq!(rows.lines().count(), ROWS, "{rows}");
+        let is_of_no_table = |row: &&str| !row.contains('/');
+        assert_eq!(rows.lines().filter(is_of_no_table).count(), ROWS, "{rows}");
         self.ok(&format!("import {} --timeout 20s", self.path("rows.tsv").display()));
     }
 
