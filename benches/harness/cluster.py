@@ -25,6 +25,8 @@ class Cluster:
     """A cluster that `isotherm up` starts with `flags`."""
 
     def __init__(self, binary: Path, folder: Path, port: int, members: int, flags: Sequence[object]) -> None:
+        # The binary whose `bench` sends the loads. That of a baseline can lack their flags.
+        self.generator = binary
         self.binary, self.dir = binary, folder
         self.flags = ["--base-port", port, "--meta-nodes", members, *flags]
         # Every flag has a variable, so the caller's variables could change the load without a trace in the result.

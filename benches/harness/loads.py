@@ -31,6 +31,7 @@ def start(cluster: Cluster, *args: object, timeout: str = TIMEOUT) -> Command:
     """A load without a prefix spreads over all ranges, and any load may write among the rows of its benchmark."""
     if args[0] not in ("meter", "transfer"):
         args += ("--overwrite",) if "--prefix" in args else ("--prefix=", "--overwrite")
+        cluster = cluster.driven_by(cluster.generator)
     # With one seed every round would use the same keys, and find them in the caches.
     return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", timeout)
 

@@ -125,6 +125,7 @@ class Run:
         members = self.count("BENCH_META_NODES", 3)
         with self.port() as port, tempfile.TemporaryDirectory(prefix="isotherm-bench.") as folder:
             cluster = Cluster(binary, Path(folder), port, members, ["--ranges", ranges, *flags] if ranges else flags)
+            cluster.generator = self.binaries[CURRENT]
             cluster.env.update(env or {})
             if sync_delay_ms:
                 cluster.env["ISOTHERM_LOG_SYNC_DELAY"] = f"{sync_delay_ms}ms"

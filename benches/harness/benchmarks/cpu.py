@@ -1,6 +1,6 @@
 """Puts and gets alone, as a quick comparison with BASELINE.
 
-Each binary is driven by its own client, which all tasks of a load share. On a busy machine the CPU time varies less than
+The client of `BIN` drives both binaries, and all tasks of a load share it. On a busy machine the CPU time varies less than
 the rate. The gets have a cluster of their own, so that they do not depend on how much the puts have written.
 """
 
