@@ -39,7 +39,7 @@ class RunTest(unittest.TestCase):
 
     def test_a_panic_in_a_rotated_log_fails_the_run_when_its_cluster_ends(self) -> None:
         def use_cluster(rotated: str) -> None:
-            with Run({}, {}).new_cluster(Path("isotherm"), ranges=None) as cluster:
+            with Run({CURRENT: Path("isotherm")}, {}).new_cluster(Path("isotherm"), ranges=None) as cluster:
                 (cluster.dir / "cluster").mkdir()
                 (cluster.dir / "cluster/node-1.log").write_text("INFO node started")
                 (cluster.dir / "cluster/node-1.log.1").write_text(rotated)
