@@ -14,6 +14,7 @@ mod free_space;
 mod hand_over;
 mod hibernation;
 mod history;
+mod incomplete;
 mod index;
 mod lease;
 mod merge;
