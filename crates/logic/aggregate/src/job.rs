@@ -205,9 +205,9 @@ impl JobFold<'_> {
 }
 
 impl PausedFold {
-    /// Whether it also stands for all rows with higher keys.
-    pub fn is_complete(&self) -> bool {
-        matches!(self, Self::Select(fold) if fold.has_page())
+    /// The number of rows in its page. With one or more, it also stands for all rows with higher keys.
+    pub fn page_rows(&self) -> usize {
+        if let Self::Select(fold) = self { fold.page_rows() } else { 0 }
     }
 
     /// See [`Partial::size_bytes`].

@@ -92,16 +92,16 @@ impl ReadTicket {
         Ok(is_sparse)
     }
 
-    /// Asks for the chunks on disk by which a search of `span` skips rows, unless the `outcome` of its first slice shows that it
-    /// has few. On a busy node any slice has few rows, so that counts only if no `rest` is left.
+    /// Asks for the chunks on disk by which a search of `span` skips rows, unless a slice shows that they would not help: it
+    /// has left no `rest` after few rows, or has `found` so many that most chunks have one.
     pub fn want_filters(
         &self,
         (span, rest): (&KeyRange, Option<&KeyRange>),
         selection: &Selection,
-        outcome: &ReadOutcome,
+        (outcome, found): (&ReadOutcome, usize),
     ) {
         let rows = outcome.scanned_rows + outcome.skipped_rows + outcome.filtered_rows;
-        let are_few = rows < self.budget.chunk_rows.div_ceil(SMALLEST_PART) as u64;
+        let are_few = rows < (self.budget.chunk_rows.div_ceil(SMALLEST_PART) * found.max(1)) as u64;
         if selection.is_search() && (rest.is_some() || !are_few) {
             let fields = selection.equalities.iter().flat_map(|own| needed_fields(&own.searched));
             self.cache.want(span, &Vec::from_iter(fields), 0, &self.budget);

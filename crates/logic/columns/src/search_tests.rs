@@ -172,13 +172,16 @@ fn repeated_search_reads_one_chunk_and_the_patches() {
 }
 
 #[test]
-fn search_wants_chunks_however_short_its_slices_are() {
-    let (Table { cache, budget, .. }, all) = (Table::new(1 << 20), KeyRange::all());
+fn search_wants_chunks_unless_it_has_few_rows_or_finds_many() {
+    let all = KeyRange::all();
     let selection = Selection::of(&plan_of(EVENTS, &Wanted::Id(id(7)))).expect("a declared table");
-    let one_row = ReadOutcome { scanned_rows: 1, ..ReadOutcome::default() };
-    for rest in [None, Some(&all)] {
-        cache.ticket(&all, &budget).want_filters((&all, rest), &selection, &one_row);
-        assert_eq!(cache.wants(&all, &budget).len(), rest.iter().count());
+    for (scanned_rows, found, rest, wants) in
+        [(1, 0, None, 0), (1, 0, Some(&all), 1), (12_000, 1, None, 1), (12_000, 6000, None, 0)]
+    {
+        let Table { cache, budget, .. } = Table::new(1 << 20);
+        let outcome = ReadOutcome { scanned_rows, ..ReadOutcome::default() };
+        cache.ticket(&all, &budget).want_filters((&all, rest), &selection, (&outcome, found));
+        assert_eq!(cache.wants(&all, &budget).len(), wants, "{found} of {scanned_rows} rows");
     }
 }
 

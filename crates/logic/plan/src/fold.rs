@@ -42,9 +42,9 @@ impl Fold {
         self.is_complete
     }
 
-    /// Whether it has rows of a page, which should be sent before more are read.
-    pub fn has_page(&self) -> bool {
-        self.page.last_key.is_some()
+    /// The number of rows in its page, which should be sent before more are read.
+    pub fn page_rows(&self) -> usize {
+        self.page.rows.len()
     }
 
     /// Memory in bytes.

@@ -128,11 +128,10 @@ impl Slice {
             }
         };
         let result = fold.wants_more.and_then(|_| fold.fold.pause()).map(|paused| {
-            let rest = rest.filter(|_| !paused.is_complete());
-            // A search that fills its pages gains nothing from filters.
-            if let (Ok(ticket), Some(selection), false) = (ticket, &selection, paused.is_complete())
-            {
-                ticket.want_filters((span, rest.as_ref()), selection, &outcome);
+            let found = paused.page_rows();
+            let rest = rest.filter(|_| found == 0);
+            if let (Ok(ticket), Some(selection)) = (ticket, &selection) {
+                ticket.want_filters((span, rest.as_ref()), selection, (&outcome, found));
             }
             let ReadOutcome { bytes, filtered_rows, why, .. } = &outcome;
             let [rows, cached_rows, disk_rows] =
