@@ -4,15 +4,16 @@
 //! again, and when no row has a field any more.
 
 use crate::batch::{Batch, Outline};
-use crate::error::Result;
+use crate::error::{PlanError, Result, require};
 use crate::expr::Expr;
 use crate::fold::Fold;
 use crate::partial::{Partial, ScanReport};
 use crate::plan::{Plan, Sink};
 use crate::progress::Progress;
 use crate::pruner::Pruner;
-use crate::sink::{Aggregate, Function, HiddenCounts};
+use crate::sink::{Aggregate, Function, HiddenCounts, MEMORY_MAX};
 use crate::value::{Value, tuple};
+use isotherm_codec::{append, decode_prefix};
 use isotherm_types::fault;
 
 /// A plan with the further aggregates that a [`RunningPartial`] needs.
@@ -159,6 +160,24 @@ impl RunningPartial {
         let groups = self.partial.groups.select(|_, key| key.strip_prefix(&prefix[..]))?;
         let (report, having) = (self.partial.report.clone(), self.having.clone());
         Ok(Self { partial: Partial { report, groups, ..Partial::default() }, having })
+    }
+
+    /// The form in which it is sent.
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        append(&self.having, &mut bytes);
+        bytes.extend(self.partial.encode()?);
+        Ok(bytes)
+    }
+
+    /// Decodes one, and checks that it belongs to `plan`.
+    pub fn decode(bytes: &[u8], RunningPlan { plan, .. }: &RunningPlan) -> Result<Self> {
+        let (having, read): (Vec<u64>, _) =
+            decode_prefix(bytes, MEMORY_MAX).map_err(PlanError::malformed)?;
+        let partial = Partial::decode(&bytes[read..], plan)?;
+        let has_fields = [0, plan.fields.len()].contains(&having.len())
+            && partial.report.seen.last().is_none_or(|field| *field < having.len());
+        require(has_fields, "the fields of another plan").map(|()| Self { partial, having })
     }
 
     /// The partial of the plan that was asked for.

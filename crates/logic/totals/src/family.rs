@@ -1,5 +1,7 @@
 //! The totals of one template over one span, and when another is worth building.
 
+use crate::copy::TotalCopy;
+use crate::kept::Kept;
 use crate::limits::{IDLE_MAX, Limits};
 use crate::miss_reason::MissReason;
 use crate::template::Template;
@@ -36,23 +38,13 @@ pub struct BuildRequest {
 }
 
 /// A total that admits a query.
+#[derive(Clone)]
 pub struct FoundTotal {
     /// The total.
     pub total: Arc<Total>,
     /// The query.
     pub template: Arc<Template>,
     pub(crate) number: u64,
-}
-
-struct Kept {
-    number: u64,
-    total: Arc<Total>,
-    /// The last query that has advanced the total, and the timestamp of that query.
-    template: Arc<Template>,
-    asked_at: Timestamp,
-    used: Instant,
-    answers: u64,
-    memory: BytesHeld,
 }
 
 enum Build {
@@ -77,7 +69,9 @@ pub(crate) struct Family {
     build: Build,
     failure: Option<MissReason>,
     /// The newest first.
-    kept: VecDeque<Kept>,
+    pub kept: VecDeque<Kept>,
+    /// The number of the newest.
+    newest: u64,
     _memory: BytesHeld,
 }
 
@@ -99,12 +93,6 @@ fn resize(memory: &mut BytesHeld, bytes: usize) -> Result<(), MissReason> {
     }
     memory.shrink_to(bytes);
     Ok(())
-}
-
-impl Kept {
-    fn admits(&self, template: &Template) -> bool {
-        self.template.is_like(template) && self.total.admits(template)
-    }
 }
 
 impl Family {
@@ -132,6 +120,7 @@ impl Family {
             build: Build::None,
             failure: None,
             kept: VecDeque::new(),
+            newest: 0,
         })
     }
 
@@ -189,6 +178,17 @@ impl Family {
             self.scans_due = fewer;
             return false;
         }
+        self.request((template, at), valid_values, memory, now)
+    }
+
+    /// Returns whether there is memory for the request.
+    fn request(
+        &mut self,
+        (template, at): (&Arc<Template>, Timestamp),
+        valid_values: Vec<ValidValues>,
+        memory: &ByteBudget,
+        now: Instant,
+    ) -> bool {
         let Some(memory) = memory.try_take(template.size_bytes()) else {
             self.failure = Some(MissReason::NoMemory);
             return false;
@@ -258,41 +258,82 @@ impl Family {
         None
     }
 
-    /// Stores a built total under `number`, or records why the build has failed.
+    /// Stores a built total, or records why the build has failed.
     pub fn end_build(
         &mut self,
         mut request: BuildRequest,
         built: Result<Total, MissReason>,
-        number: u64,
         now: Instant,
     ) -> Result<(), MissReason> {
         self.build = Build::None;
         let total = built.and_then(|total| request.grow_to(total.size_bytes()).map(|()| total));
         let is_grouped = request.valid_values.contains(&ValidValues::Grouped);
-        let total = Arc::new(total.inspect_err(|why| self.fail(*why, is_grouped, now))?);
+        let total = total.inspect_err(|why| self.fail(*why, is_grouped, now))?;
+        let BuildRequest { template, asked_at, made, memory, .. } = request;
+        self.insert((total, memory), (template, asked_at), |old| old.used < made, now);
+        Ok(())
+    }
+
+    /// Keeps the total of another replica, unless this one has a newer one.
+    pub fn adopt(&mut self, copy: TotalCopy, memory: BytesHeld, now: Instant) {
+        let TotalCopy { template, total, .. } = copy;
+        let at = total.at();
+        if !self.kept.iter().any(|old| old.admits(&template) && old.total.at() >= at) {
+            let grouped = total.valid_values.iter().map(|own| *own == ValidValues::Grouped);
+            self.varied.iter_mut().zip(grouped).for_each(|(own, is_grouped)| *own |= is_grouped);
+            self.used = now;
+            self.insert((total, memory), (template, at), |old| old.total.at() <= at, now);
+        }
+    }
+
+    /// Adds a total that a query has asked for, in place of those that it succeeds and `may_replace`.
+    fn insert(
+        &mut self,
+        (total, memory): (Total, BytesHeld),
+        (template, asked_at): (Arc<Template>, Timestamp),
+        may_replace: impl Fn(&Kept) -> bool,
+        now: Instant,
+    ) {
         // The total whose margin was used up would otherwise keep its memory until it is idle.
-        let is_exhausted = |old: &Kept| {
-            old.template.is_like(&request.template)
-                && old.used < request.made
-                && total.succeeds(&old.template)
-        };
-        self.kept.retain(|old| !is_exhausted(old));
+        self.kept.retain(|old| !(may_replace(old) && old.is_succeeded_by(&total, &template)));
         if self.kept.len() == TOTALS_MAX {
             let idlest = (0..TOTALS_MAX).min_by_key(|at| self.kept[*at].used);
             self.kept.remove(idlest.unwrap_or(0));
         }
-        let BuildRequest { template, asked_at, memory, .. } = request;
+        (self.newest, self.failure) = (self.newest + 1, None);
         self.kept.push_front(Kept {
-            number,
-            total,
+            number: self.newest,
+            total: total.into(),
             template,
             asked_at,
             used: now,
             answers: 0,
             memory,
+            copies: VecDeque::new(),
         });
-        self.failure = None;
-        Ok(())
+    }
+
+    /// The same family after a split that has left it whole. Its new range has other replicas, and does not learn the end of a build that runs.
+    pub fn moved(mut self) -> Self {
+        self.kept.iter_mut().for_each(|kept| kept.copies.clear());
+        if matches!(self.build, Build::Running) {
+            self.build = Build::None;
+        }
+        self
+    }
+
+    /// The family for a part of its span. It requests the total that was used last, and the others at their first scan.
+    pub fn part(&self, span: &KeyRange, memory: &ByteBudget, now: Instant) -> Option<Self> {
+        let Kept { total, template, asked_at, .. } = self.kept.iter().max_by_key(|own| own.used)?;
+        let scan = |own: &Kept| (own.template.values().cloned().collect(), own.asked_at);
+        let mut part = Self {
+            used: self.used,
+            scans: self.kept.iter().map(scan).collect(),
+            varied: self.varied,
+            ..Self::new(span, template, memory, now)?
+        };
+        part.request((template, *asked_at), total.valid_values.clone(), memory, now);
+        Some(part)
     }
 
     fn fail(&mut self, why: MissReason, is_grouped: bool, now: Instant) {

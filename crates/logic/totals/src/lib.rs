@@ -11,11 +11,14 @@
 //! | `total.rs`, `residual.rs` | one total: how rows enter and leave it, and how it answers |
 //! | `journal.rs` | changes that were read once for all totals of a span |
 //! | `family.rs` | the totals of one template, and when another is worth building |
+//! | `kept.rs`, `copy.rs` | when a follower gets a copy of a total, and in which form |
 //! | `range_totals.rs` | all that a replica keeps |
 //! | `limits.rs`, `miss_reason.rs` | the bounds of memory and work; why a plan is not answered |
 
+mod copy;
 mod family;
 mod journal;
+mod kept;
 mod limits;
 mod miss_reason;
 mod range_totals;
@@ -26,10 +29,11 @@ mod tests;
 mod total;
 mod valid_values;
 
+pub use copy::TotalCopy;
 pub use family::{BuildRequest, FoundTotal};
 pub use journal::{NextChanges, SpanChanges};
 pub use limits::{IDLE_MAX, Limits};
 pub use miss_reason::MissReason;
-pub use range_totals::RangeTotals;
+pub use range_totals::{Inheritance, RangeTotals};
 pub use template::Template;
 pub use total::{Draft, KeptAnswer, Total};

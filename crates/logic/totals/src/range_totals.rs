@@ -1,12 +1,13 @@
 //! All totals of one replica. Its lock is held only for moments, and never while rows are folded.
 
+use crate::copy::TotalCopy;
 use crate::family::{BuildRequest, Family, FoundTotal};
 use crate::journal::{Journal, NextChanges, SpanChanges};
 use crate::miss_reason::MissReason;
 use crate::template::Template;
 use crate::total::Total;
 use isotherm_memory::ByteBudget;
-use isotherm_types::{KeyRange, Timestamp, fault};
+use isotherm_types::{KeyRange, ReplicaId, Timestamp, fault};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,8 +26,10 @@ pub struct RangeTotals {
 struct State {
     families: Vec<Family>,
     journals: HashMap<KeyRange, Journal, foldhash::fast::FixedState>,
-    builds: u64,
 }
+
+/// The totals of a range that was split.
+pub struct Inheritance(Vec<Family>);
 
 fn is_for(family: &Family, span: &KeyRange) -> bool {
     family.span.start() == span.start()
@@ -36,6 +39,25 @@ fn is_for(family: &Family, span: &KeyRange) -> bool {
 impl State {
     fn family(&mut self, span: &KeyRange, template: &Template) -> Option<&mut Family> {
         self.families.iter_mut().find(|own| own.hash == template.hash && is_for(own, span))
+    }
+
+    /// The same, but adds a family that is missing. `None` if there is no room for it.
+    fn family_or_new(
+        &mut self,
+        (span, template): (&KeyRange, &Template),
+        memory: &ByteBudget,
+        now: Instant,
+    ) -> Option<&mut Family> {
+        if self.family(span, template).is_none() {
+            let families = &mut self.families;
+            if families.len() == FAMILIES_MAX {
+                // Only families without totals are evicted, so statements that are asked once displace only each other.
+                let empty = (0..FAMILIES_MAX).filter(|at| families[*at].is_empty());
+                families.remove(empty.min_by_key(|at| families[*at].used)?);
+            }
+            families.extend(Family::new(span, template, memory, now));
+        }
+        self.family(span, template)
     }
 }
 
@@ -101,17 +123,7 @@ impl RangeTotals {
         now: Instant,
     ) -> bool {
         let mut state = self.state.lock();
-        if state.family(span, template).is_none() {
-            let families = &mut state.families;
-            if families.len() == FAMILIES_MAX {
-                // Only families without totals are evicted, so statements that are asked once displace only each other.
-                let empty = (0..FAMILIES_MAX).filter(|at| families[*at].is_empty());
-                let Some(idlest) = empty.min_by_key(|at| families[*at].used) else { return false };
-                families.remove(idlest);
-            }
-            families.extend(Family::new(span, template, &self.memory, now));
-        }
-        let family = state.family(span, template);
+        let family = state.family_or_new((span, template), &self.memory, now);
         family.is_some_and(|family| family.note_scan(template, at, &self.memory, now))
     }
 
@@ -128,10 +140,77 @@ impl RangeTotals {
         now: Instant,
     ) -> Result<(), MissReason> {
         let mut state = self.state.lock();
-        state.builds += 1;
-        let number = state.builds;
         let family = state.family(&request.span, &request.template).ok_or(MissReason::NoMemory)?;
-        family.end_build(request, built, number, now)
+        family.end_build(request, built, now)
+    }
+
+    /// A total of which `follower` should get a copy, with its span. The caller reports that to [`Self::note_copy`]. Between two
+    /// copies of one total there is at least the `pause`.
+    pub fn next_copy(
+        &self,
+        follower: ReplicaId,
+        pause: Duration,
+        now: Instant,
+    ) -> Option<(KeyRange, FoundTotal)> {
+        self.state.lock().families.iter().find_map(|family| {
+            let due = family.kept.iter().position(|own| own.is_copy_due(follower, pause, now))?;
+            Some((family.span.clone(), family.all().nth(due)?))
+        })
+    }
+
+    /// Notes that a `follower` was sent a copy. Unless that `is_settled`, it gets the next version too, however little has changed.
+    pub fn note_copy(
+        &self,
+        span: &KeyRange,
+        found: &FoundTotal,
+        (follower, is_settled): (ReplicaId, bool),
+        now: Instant,
+    ) {
+        let mut state = self.state.lock();
+        let all = state.family(span, &found.template).into_iter().flat_map(|own| &mut own.kept);
+        for kept in all.filter(|kept| kept.number == found.number) {
+            kept.note_copy(follower, &found.total, is_settled, now);
+        }
+    }
+
+    /// Makes all copies due for a `follower` that has lost them.
+    pub fn forget_copies(&self, follower: ReplicaId) {
+        let mut state = self.state.lock();
+        let all = state.families.iter_mut().flat_map(|family| &mut family.kept);
+        all.for_each(|kept| kept.forget_copy(follower));
+    }
+
+    /// Keeps the total of another replica, if it needs at most `spare` bytes more than those that it replaces.
+    pub fn adopt(&self, copy: TotalCopy, spare: usize, now: Instant) {
+        let mut state = self.state.lock();
+        let all = state.family(&copy.span, &copy.template).into_iter().flat_map(|own| &own.kept);
+        let replaced = all.filter(|old| old.is_succeeded_by(&copy.total, &copy.template));
+        let freed: usize = replaced.map(|old| old.memory.bytes()).sum();
+        if copy.size_bytes().saturating_sub(freed) <= spare
+            && let Some(memory) = self.memory.try_take(copy.size_bytes())
+            && let Some(own) = state.family_or_new((&copy.span, &copy.template), &self.memory, now)
+        {
+            own.adopt(copy, memory, now);
+        }
+    }
+
+    /// Gives up all totals, so that the pieces of a split can [inherit](Self::inherit) them.
+    pub fn bequeath(&self) -> Inheritance {
+        Inheritance(std::mem::take(&mut self.state.lock().families))
+    }
+
+    /// Takes the totals within the `owned` keys, and requests its part of those that the split has cut.
+    pub fn inherit(&self, Inheritance(all): &mut Inheritance, owned: &KeyRange, now: Instant) {
+        let whole = all.extract_if(.., |family| owned.covers(&family.span));
+        let mut families = Vec::from_iter(whole.map(Family::moved));
+        for cut in all.iter() {
+            let is_new = |span: &KeyRange| {
+                !families.iter().any(|own| own.hash == cut.hash && own.span == *span)
+            };
+            let span = cut.span.intersect(owned).filter(is_new);
+            families.extend(span.and_then(|span| cut.part(&span, &self.memory, now)));
+        }
+        self.state.lock().families = families;
     }
 
     /// One of the totals with its span, chosen by a random number.

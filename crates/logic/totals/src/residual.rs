@@ -28,6 +28,14 @@ fn key<'b>(batch: &'b Batch, row: u16, buffer: &'b mut Vec<u8>) -> &'b [u8] {
     Cell::bytes(keys.cell(row.into(), buffer)).unwrap_or_default()
 }
 
+impl FromIterator<Batch> for ResidualRows {
+    fn from_iter<I: IntoIterator<Item = Batch>>(batches: I) -> Self {
+        let mut all = Self::default();
+        batches.into_iter().for_each(|batch| all.push(batch));
+        all
+    }
+}
+
 impl ResidualRows {
     /// Number of rows, including removed ones, which still take memory and time.
     pub fn rows(&self) -> usize {
@@ -58,7 +66,12 @@ impl ResidualRows {
     }
 
     fn close(&mut self) {
-        let Some(batch) = pack(&std::mem::take(&mut self.open)) else { return };
+        if let Some(batch) = pack(&std::mem::take(&mut self.open)) {
+            self.push(batch);
+        }
+    }
+
+    fn push(&mut self, batch: Batch) {
         self.bytes += batch.columns.iter().map(|column| column.size_bytes()).sum::<usize>();
         self.packed.push(batch);
     }

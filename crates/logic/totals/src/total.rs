@@ -24,14 +24,16 @@ const CHANGES_MAX: u64 = 1 << 17;
 /// The rows of a span at one timestamp, as far as a template needs them.
 #[derive(Clone, Default)]
 pub struct Total {
-    at: Timestamp,
+    pub(crate) at: Timestamp,
     /// The valid values of each variable.
-    valid_values: Vec<ValidValues>,
+    pub(crate) valid_values: Vec<ValidValues>,
     /// The partial of the rows whose contribution is the same for all admitted bounds.
-    settled: Arc<RunningPartial>,
-    residual: ResidualRows,
+    pub(crate) settled: Arc<RunningPartial>,
+    pub(crate) residual: ResidualRows,
     /// Number of rows that the build has skipped by the bounds of their columns, as a scan would.
-    skipped_rows: u64,
+    pub(crate) skipped_rows: u64,
+    /// Number of old and new rows by which this replica has advanced it.
+    pub(crate) changed_rows: u64,
 }
 
 /// The result of a query over the span of a total.
@@ -135,6 +137,14 @@ impl Total {
     }
 }
 
+/// What replaces the plan of a `template` if one of its parameters is grouped.
+pub(crate) fn grouped_plan(template: &Template, valid: &[ValidValues]) -> Option<RunningPlan> {
+    let variables = template.variables.iter().zip(valid);
+    let parameters = variables.filter(|(_, own)| **own == ValidValues::Grouped).map(|(own, _)| own);
+    let is_grouped = valid.contains(&ValidValues::Grouped);
+    is_grouped.then(|| RunningPlan::new(template.plan.grouped_by(parameters)))
+}
+
 /// The batch without some further `rows`.
 fn without<'b>(batch: &'b Batch, rows: &[u16]) -> Cow<'b, Batch> {
     let mut batch = Cow::Borrowed(batch);
@@ -161,13 +171,8 @@ impl Draft {
     }
 
     fn of(total: Total, template: &Arc<Template>, limits: Limits) -> Self {
-        let (plan, variables) =
-            (&template.plan, template.variables.iter().zip(&total.valid_values));
-        let parameters = variables.filter(|(_, valid)| **valid == ValidValues::Grouped);
-        let grouped = total
-            .is_grouped()
-            .then(|| RunningPlan::new(plan.grouped_by(parameters.map(|(variable, _)| variable))));
-        let (template, fields) = (template.clone(), plan.fields.clone());
+        let grouped = grouped_plan(template, &total.valid_values);
+        let (template, fields) = (template.clone(), template.plan.fields.clone());
         let work_left = Cell::new(usize::MAX);
         let mut draft = Self { total, template, limits, grouped, margins: None, fields, work_left };
         draft.set_margins();
@@ -306,6 +311,7 @@ impl Draft {
             return Err(MissReason::UnknownChanges);
         }
         self.total.at = changes.until;
+        self.total.changed_rows += changes.rows();
         if changes.rows() == 0 {
             return Ok(());
         }

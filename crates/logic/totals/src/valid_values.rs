@@ -3,6 +3,7 @@
 use isotherm_plan::VariableKind;
 use isotherm_plan::value::{Rounding, Time, Value};
 use isotherm_types::fault;
+use serde::{Deserialize, Serialize};
 
 /// A step is the distance that a bound moves in this time, or between two queries if they are further apart.
 const STEP_MS: u64 = 2000;
@@ -13,7 +14,7 @@ const STEPS_BEHIND: u64 = 4;
 /// A bound that is at most this number of steps behind a margin is taken for an earlier query of the same panel.
 const STEPS_SUCCEEDED: u64 = 64;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ValidValues {
     /// Only this value.
     Fixed(Value),
@@ -24,7 +25,7 @@ pub(crate) enum ValidValues {
 }
 
 /// An interval of positions of a bound, in microseconds or whole numbers.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Margin {
     low: i64,
     high: i64,
@@ -78,6 +79,21 @@ impl ValidValues {
         });
         let margin = margin.filter(|margin| margin.ends(kind).is_some());
         margin.map_or_else(|| Self::Fixed(bound.clone()), Self::Sliding)
+    }
+
+    pub fn is_sliding(&self) -> bool {
+        matches!(self, Self::Sliding(_))
+    }
+
+    /// Whether a variable of this `kind` can have these values.
+    pub fn suits(&self, kind: VariableKind) -> bool {
+        match self {
+            Self::Fixed(_) => true,
+            Self::Sliding(margin) => {
+                kind != VariableKind::Parameter && margin.step > 0 && margin.ends(kind).is_some()
+            }
+            Self::Grouped => kind == VariableKind::Parameter,
+        }
     }
 
     pub fn admits(&self, value: &Value) -> bool {

@@ -41,7 +41,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Aggregates that follow changes, in memory only.
     ("isotherm-index", &["aggregate", "types"]),
     ("isotherm-columns", &["codec", "plan", "types"]),
-    ("isotherm-totals", &["memory", "plan", "types"]),
+    ("isotherm-totals", &["codec", "memory", "plan", "types"]),
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["file-modes", "types"]),
     // Reads files, and does not know where the rows go.

@@ -2,16 +2,16 @@
 
 use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::sql_answer::answer;
-use crate::common::{client, eventually};
+use crate::common::{client, eventually, metric};
 use isotherm_client::values::ValueOp;
 use isotherm_client::{Action, Client, KeyRange, Sql};
+use isotherm_testkit::{ClusterOptions, Member};
 use std::time::Duration;
 
 const TOTAL: &str = "SELECT count(*), sum(units) FROM events";
 
 /// Each of ten customers has 200 events of one unit. The chunks are so small that these are many.
-async fn start() -> (Operated, Client) {
-    let mut options = with_redis(1);
+async fn start(mut options: ClusterOptions) -> (Operated, Client) {
     options.env.insert("ISOTHERM_COLUMN_CHUNK_ROWS".into(), "50".into());
     let operator = Operated::start_empty(options).await;
     operator.ok("config set scheduler.enabled false");
@@ -46,7 +46,7 @@ async fn check(client: &Client, sql: &str, line: &str, expected: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kept_total_follows_writes_expiry_an_undo_splits_and_merges() {
-    let (operator, client) = start().await;
+    let (operator, client) = start(with_redis(1)).await;
     let before = client.timestamp().await.unwrap();
     check(&client, TOTAL, "not kept 1 of 1 ranges: it was not repeated", "2000 2000").await;
     wait_for(&client, TOTAL, "; kept 1 of 1 ranges, with 2000 rows").await;
@@ -82,8 +82,42 @@ async fn kept_total_follows_writes_expiry_an_undo_splits_and_merges() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_leader_and_restarted_node_answer_their_first_query_from_a_copy() {
+    let (mut operator, client) = start(ClusterOptions { ranges: 1, ..Default::default() }).await;
+    let wait_for_copy = async |operator: &Operated, node: Member| {
+        eventually(PATIENCE, async || {
+            answer(&client, TOTAL).await;
+            let bytes =
+                metric(operator.cluster.process(node).http(), "isotherm_kept_total_bytes").await;
+            (bytes > 0.0).then_some(()).ok_or(format!("{node} has no copy"))
+        })
+        .await;
+    };
+    wait_for(&client, TOTAL, "; kept 1 of 1 ranges, with 2000 rows").await;
+    let range = client.admin().ranges(&KeyRange::prefix(b"events/")).await.unwrap().remove(0);
+    let (leader, others): (Vec<_>, Vec<_>) = (operator.cluster.nodes().into_iter())
+        .partition(|node| operator.id(*node) == range.leader.unwrap().get());
+    for node in &others {
+        wait_for_copy(&operator, *node).await;
+    }
+    client.put("events/c-9/000", r#"{"units":3}"#).await.unwrap();
+    operator.kill(&leader);
+    operator.eventually_ok("delete events/c-0/000");
+    check(&client, TOTAL, "; kept 1 of 1", "1999 2001").await;
+
+    operator.cluster.start_member(leader[0]).unwrap();
+    operator.cluster.wait_ready(PATIENCE).await.unwrap();
+    wait_for_copy(&operator, leader[0]).await;
+    client.delete("events/c-0/001").await.unwrap();
+    let (id, node) = (range.descriptor.id.get(), operator.id(leader[0]));
+    operator.eventually_ok(&format!("range transfer-leader {id} --to {node}"));
+    check(&client, TOTAL, "; kept 1 of 1", "1998 2000").await;
+    assert!(operator.cluster.log_alarms().unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn question_about_some_customers_reads_only_their_rows() {
-    let (operator, client) = start().await;
+    let (operator, client) = start(with_redis(1)).await;
     answer(&client, "SELECT max(customer), sum(units) FROM events").await;
     let one = "SELECT sum(units) FROM events WHERE customer = 'c-3'";
     check(&client, one, "skipped 1800 rows that cannot match; rows read 200", "200").await;

@@ -88,6 +88,9 @@ impl Life {
         if self.rng.u8(..4) > 0 {
             self.leader.build(self.at());
         }
+        if self.rng.u8(..6) == 0 {
+            self.leader.hand_over();
+        }
         self.leader.totals.trim(&KeyRange::all(), IDLE_MAX, self.leader.now);
     }
 }

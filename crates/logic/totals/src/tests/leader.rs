@@ -2,16 +2,19 @@
 
 use super::rows::History;
 use crate::{
-    BuildRequest, Draft, Limits, MissReason, NextChanges, RangeTotals, SpanChanges, Template, Total,
+    BuildRequest, Draft, Limits, MissReason, NextChanges, RangeTotals, SpanChanges, Template,
+    Total, TotalCopy,
 };
 use isotherm_memory::ByteBudget;
 use isotherm_plan::batch::{Batch, BatchBuilder, Bounds, Outline};
 use isotherm_plan::{Fold, Partial, Plan};
 use isotherm_schema::Tables;
 use isotherm_sql::{Allowance, Context, Planning, Postgres, Sample, Samples, Statement};
-use isotherm_types::{KeyRange, Timestamp, ValueKind};
+use isotherm_types::{KeyRange, ReplicaId, Timestamp, ValueKind};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+pub const FOLLOWER: ReplicaId = ReplicaId(2);
 
 /// The tables of PostgreSQL's dialect.
 const DECLARATIONS: [(&str, &str); 2] = [
@@ -166,6 +169,29 @@ impl Leader {
             all.push(next);
         }
         Ok(all)
+    }
+
+    /// The copies that are due.
+    pub fn copies(&self) -> Vec<Vec<u8>> {
+        let next = || {
+            let (span, found) = self.totals.next_copy(FOLLOWER, Duration::ZERO, self.now)?;
+            self.totals.note_copy(&span, &found, (FOLLOWER, true), self.now);
+            Some(
+                TotalCopy::encode(&span, (&found.total, &found.template), 1)
+                    .expect("a small total"),
+            )
+        };
+        std::iter::from_fn(next).collect()
+    }
+
+    /// Becomes a follower that has only the copies.
+    pub fn hand_over(&mut self) {
+        let copies = self.copies();
+        self.totals = RangeTotals::new(self.memory.clone());
+        for bytes in copies {
+            let copy = TotalCopy::decode(&bytes).expect("an intact copy");
+            self.totals.adopt(copy, self.memory.spare(), self.now);
+        }
     }
 
     /// Builds all totals that were requested.

@@ -6,27 +6,27 @@ use crate::{IDLE_MAX, MissReason};
 use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 
-const ROWS: u64 = 2000;
+pub const ROWS: u64 = 2000;
 
-fn second(number: u64) -> Timestamp {
+pub fn second(number: u64) -> Timestamp {
     Timestamp::from_physical_ms(START_MS + 1000 * number)
 }
 
-fn add(leader: &mut Leader, number: u64, at: u64) {
+pub fn add(leader: &mut Leader, number: u64, at: u64) {
     let (customer, sent) = (CUSTOMERS[number as usize % 4], time_text(START_MS / 1000 + number));
     let row = format!(r#"{{"customer":"{customer}","units":{at},"sent":"{sent}"}}"#);
     leader.history.write(format!("t/{number}"), second(at), Some(row));
 }
 
 /// One with an event for each of the first seconds.
-fn leader(pool_bytes: usize) -> Leader {
+pub fn leader(pool_bytes: usize) -> Leader {
     let mut leader = Leader::new(pool_bytes, 32);
     (0..ROWS).for_each(|number| add(&mut leader, number, number));
     leader
 }
 
 /// Every two seconds it writes the event that `written` numbers, and asks one statement.
-fn refresh(
+pub fn refresh(
     leader: &mut Leader,
     count: u64,
     written: fn(u64) -> u64,

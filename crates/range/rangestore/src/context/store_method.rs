@@ -59,10 +59,13 @@ pub enum StoreMethod {
     SmallerSnapshot = 172,
     /// Tells followers which columns to store (`store/columns/announce.rs`). From cluster version 11 on.
     WantedColumns = 181,
+    /// Gives a follower the copy of a kept total (`replica/totals/copies.rs`). The response is the byte 0 if it needs a newer one.
+    /// Without a payload, it drops all its totals.
+    TotalCopy = 182,
 }
 
 impl StoreMethod {
-    const ALL: [Self; 22] = [
+    const ALL: [Self; 23] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -85,6 +88,7 @@ impl StoreMethod {
         Self::FreeSpace,
         Self::SmallerSnapshot,
         Self::WantedColumns,
+        Self::TotalCopy,
     ];
 
     /// The method with this number on the wire; `None` if it is not one of these.
@@ -115,7 +119,7 @@ mod tests {
             numbers,
             [
                 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 134,
-                141, 161, 151, 171, 172, 181
+                141, 161, 151, 171, 172, 181, 182
             ]
         );
         let found = numbers.map(StoreMethod::from_number);

@@ -112,6 +112,7 @@ impl Replica {
             .iter()
             .for_each(|chunk| chunk.discard());
         self.columns.clear();
+        self.discard_totals();
     }
 }
 

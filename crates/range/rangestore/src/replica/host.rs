@@ -3,6 +3,7 @@
 use super::Replica;
 use super::feed::RecordedChanges;
 use isotherm_rangestate::state::ReplicaState;
+use isotherm_totals::Inheritance;
 use isotherm_types::{RangeDescriptor, RangeId};
 use std::sync::Arc;
 
@@ -14,6 +15,8 @@ pub struct AppliedSplit {
     pub children: Vec<ReplicaState>,
     /// The recorded changes of the parent, so that the split costs a watch no scan.
     pub changes: RecordedChanges,
+    /// The totals that the parent has not kept for itself.
+    pub totals: Inheritance,
 }
 
 /// The store that hosts a replica. A replica uses it only for changes that concern other replicas on the same

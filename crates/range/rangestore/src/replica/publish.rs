@@ -11,6 +11,7 @@ use isotherm_types::{ClusterVersion, RangeDescriptor};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Instant;
 
 /// What requests read of the applied state without its lock.
 pub struct Published {
@@ -146,6 +147,9 @@ pub fn publish_split(
     owners
         .extend(remaining.iter().map(|state| (state.descriptor.id, state.descriptor.span.clone())));
     ctx.spans.replace(&owners).map_err(io::Error::other)?;
+    // Before the new bounds are known, by which the totals of the children would be dropped.
+    let mut totals = replica.totals.bequeath();
+    replica.totals.inherit(&mut totals, &parent.span, Instant::now());
     replica.publish_if_changed(state);
     ctx.faults.split_step(3)?;
     tracing::info!(
@@ -158,6 +162,7 @@ pub fn publish_split(
         parent: parent.id,
         children: remaining,
         changes: replica.recorded_changes(),
+        totals,
     };
     ctx.events
         .publish(StoreEvent::DescriptorChanged { descriptor: parent, split_children: children });

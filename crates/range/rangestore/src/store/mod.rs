@@ -26,7 +26,7 @@
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `compaction_pace.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `file_repair/` | removes the damage of files |
 //! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
-//! | `totals.rs` | builds kept totals, and compares them with the rows |
+//! | `totals.rs` | builds kept totals, copies them to followers, and compares them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
 //! | `hibernation/` | puts idle groups to sleep, and wakes them when a node fails or returns |
 

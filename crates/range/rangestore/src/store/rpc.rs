@@ -94,6 +94,7 @@ impl Store {
             StoreMethod::WantedColumns => {
                 answer_wanted_columns(&self.ctx, &self.replicas, payload).await
             }
+            StoreMethod::TotalCopy => self.named(header)?.take_copy(payload.clone()).await,
             StoreMethod::FreeSpace => self.admin.take_free_space(from, payload).map(done),
             StoreMethod::SmallerSnapshot => {
                 let leader = self.named(header)?;

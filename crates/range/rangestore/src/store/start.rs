@@ -6,7 +6,7 @@ use crate::replica::{AppliedSplit, ProposalQueue, Replica};
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_types::ReplicaId;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// If at least this many replicas start at once, they start with stopped clocks.
 const MANY_STARTS: usize = 256;
@@ -75,7 +75,7 @@ impl Store {
     }
 
     /// Starts this node's replicas of the children of a split that was applied on this node.
-    pub(super) async fn start_children(self: &Arc<Self>, split: AppliedSplit) {
+    pub(super) async fn start_children(self: &Arc<Self>, mut split: AppliedSplit) {
         let was_leader = self.replica(split.parent).is_some_and(|p| p.status().is_leader);
         for state in split.children {
             let descriptor = state.descriptor.clone();
@@ -96,6 +96,7 @@ impl Store {
             }
             let (child, queue) = self.host(me, state);
             child.inherit_changes(split.changes.clone());
+            child.totals.inherit(&mut split.totals, &descriptor.span, Instant::now());
             if let Err(error) = self.start_hosted((child, queue), 1).await {
                 tracing::error!(range_id = %range, error = %error, "cannot start a child of a split");
                 continue;

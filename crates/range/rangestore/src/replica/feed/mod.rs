@@ -130,6 +130,11 @@ impl Replica {
         self.feed.recorded_until_ms.fetch_max(until, Ordering::Relaxed);
     }
 
+    /// Whether it has recorded all changes above `after`.
+    pub(super) fn has_recorded(&self, after: Timestamp) -> bool {
+        self.feed.recent.lock().after(after).is_some()
+    }
+
     /// Has a replica that starts record its changes until the watches of its range can have found it.
     pub(crate) fn expect_watches(&self) {
         self.record_for(Duration::from_millis(WATCHED_MS));

@@ -101,7 +101,9 @@ impl Consumer for Drafting<'_, '_> {
 impl Replica {
     /// Builds a total that queries have requested. Returns whether there was one.
     pub(crate) async fn build_total(self: &Arc<Self>) -> bool {
-        let Some(mut request) = self.totals.take_request(Instant::now()) else { return false };
+        // The requests of a split wait for the election.
+        let request = self.leadership().and_then(|_| self.totals.take_request(Instant::now()));
+        let Some(mut request) = request else { return false };
         metrics::counter!(names::KEPT_TOTAL_BUILDS).increment(1);
         let built = self.build(&mut request).await.unwrap_or_else(|error| {
             // Mostly a split or a new leader. Damage was reported where it was found.
@@ -212,7 +214,7 @@ impl Replica {
                 replica_id = %self.id,
                 "a kept total differs from the rows: it is dropped, and earlier totals may have been wrong; report this"
             );
-            self.trim_totals(Duration::ZERO);
+            self.discard_totals();
         }
         Ok(is_equal)
     }

@@ -1,12 +1,14 @@
-//! The kept totals of a leader (ADR 0063). `store/totals.rs` decides when they are built and checked.
+//! The kept totals of a leader (ADR 0063). `store/totals.rs` decides when they are built, copied and checked.
 //!
 //! | file | what |
 //! |---|---|
 //! | `answer.rs` | advances a total to the timestamp of a query |
 //! | `build.rs` | folds all rows of a span: for a new total, or to check one |
+//! | `copies.rs` | gives totals to the followers, so that a new leader has them |
 
 mod answer;
 mod build;
+mod copies;
 
 use super::Replica;
 use crate::metrics as names;
@@ -43,9 +45,14 @@ impl Replica {
         }
     }
 
-    /// Drops the totals that no query has used for `idle_max`. Returns the number of the others.
+    /// Drops the totals that no query has used for `idle_max`. Returns the number of the others that are no copies.
     pub(crate) fn trim_totals(&self, idle_max: Duration) -> usize {
         self.totals.trim(&self.descriptor().span, idle_max, Instant::now());
-        self.totals.count()
+        self.led_totals()
+    }
+
+    /// The number of its totals if it leads, and else zero.
+    pub(crate) fn led_totals(&self) -> usize {
+        Some(self.totals.count()).filter(|own| *own > 0 && self.leadership().is_some()).unwrap_or(0)
     }
 }

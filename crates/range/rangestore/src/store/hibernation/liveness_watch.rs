@@ -93,6 +93,7 @@ impl LivenessWatch {
                         self.ctx.detector.retain(|peer| peer != node);
                         self.start_failover(node);
                         self.wake_for(node, |_| true);
+                        self.replicas.all().iter().for_each(|own| own.forget_copies_on(node));
                     }
                 }
             }
