@@ -93,7 +93,7 @@ impl ReadTicket {
     }
 
     /// Asks for the chunks on disk by which a search of `span` skips rows, unless a slice shows that they would not help: it
-    /// has left no `rest` after few rows, or has `found` so many that most chunks have one.
+    /// has left no `rest` after few rows, or has `found` several rows for each chunk.
     pub fn want_filters(
         &self,
         (span, rest): (&KeyRange, Option<&KeyRange>),

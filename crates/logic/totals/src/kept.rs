@@ -72,16 +72,16 @@ impl Kept {
         self.copies.iter().find(|own| own.follower == follower)
     }
 
-    /// Notes that a copy of `total` was sent. Unless that `is_settled`, the follower gets the next version too.
+    /// Notes that a copy of `total` was sent. If it `is_refused`, the follower gets the next version too.
     pub fn note_copy(
         &mut self,
         follower: ReplicaId,
         total: &Total,
-        is_settled: bool,
+        is_refused: bool,
         sent: Instant,
     ) {
         let before = self.last_copy(follower).map_or(0, |last| last.refusals);
-        let refusals = if is_settled { 0 } else { before.saturating_add(1) };
+        let refusals = if is_refused { before.saturating_add(1) } else { 0 };
         self.forget_copy(follower);
         self.copies.truncate(FOLLOWERS_MAX - 1);
         let (at, changed_rows) = (total.at(), total.changed_rows);

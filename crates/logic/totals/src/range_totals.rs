@@ -158,18 +158,18 @@ impl RangeTotals {
         })
     }
 
-    /// Notes that a `follower` was sent a copy. Unless that `is_settled`, it gets the next version too, however little has changed.
+    /// Notes that a `follower` was sent a copy. If that `is_refused`, it gets the next version too, however little has changed.
     pub fn note_copy(
         &self,
         span: &KeyRange,
         found: &FoundTotal,
-        (follower, is_settled): (ReplicaId, bool),
+        (follower, is_refused): (ReplicaId, bool),
         now: Instant,
     ) {
         let mut state = self.state.lock();
         let all = state.family(span, &found.template).into_iter().flat_map(|own| &mut own.kept);
         for kept in all.filter(|kept| kept.number == found.number) {
-            kept.note_copy(follower, &found.total, is_settled, now);
+            kept.note_copy(follower, &found.total, is_refused, now);
         }
     }
 

@@ -1,4 +1,5 @@
 //! Totals that outlast their leader, or the bounds of their range.
+#![allow(clippy::unwrap_used)]
 
 use super::leader::{FOLLOWER, Leader};
 use super::policy::{ROWS, add, leader, refresh, second};
@@ -54,7 +55,7 @@ fn copies_follow_the_changes_and_not_the_queries() {
         (leader.now, now) = (leader.now + pause, now + 2);
         leader.ask(SUMS, second(now), false);
         let next = leader.totals.next_copy(FOLLOWER, PAUSE, leader.now);
-        next.map(|(span, own)| leader.totals.note_copy(&span, &own, (FOLLOWER, true), leader.now))
+        next.map(|(span, own)| leader.totals.note_copy(&span, &own, (FOLLOWER, false), leader.now))
             .is_some()
     };
     assert!(copies_after(&mut leader, Duration::ZERO, 0));
@@ -75,7 +76,7 @@ fn follower_that_refuses_copies_gets_them_ever_more_rarely() {
         leader.now += PAUSE;
         leader.ask(SUMS, second(now + 2 * round), false);
         let next = leader.totals.next_copy(FOLLOWER, PAUSE, leader.now);
-        next.map(|(span, own)| leader.totals.note_copy(&span, &own, (FOLLOWER, false), leader.now))
+        next.map(|(span, own)| leader.totals.note_copy(&span, &own, (FOLLOWER, true), leader.now))
             .is_some()
     };
     assert_eq!(Vec::from_iter((0..50).filter(is_sent)), [0, 1, 3, 7, 15, 31, 47]);

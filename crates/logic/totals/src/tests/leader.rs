@@ -175,7 +175,7 @@ impl Leader {
     pub fn copies(&self) -> Vec<Vec<u8>> {
         let next = || {
             let (span, found) = self.totals.next_copy(FOLLOWER, Duration::ZERO, self.now)?;
-            self.totals.note_copy(&span, &found, (FOLLOWER, true), self.now);
+            self.totals.note_copy(&span, &found, (FOLLOWER, false), self.now);
             Some(
                 TotalCopy::encode(&span, (&found.total, &found.template), 1)
                     .expect("a small total"),

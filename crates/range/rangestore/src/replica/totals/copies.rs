@@ -32,7 +32,7 @@ impl Replica {
             let sent =
                 timeout(COPY_TIMEOUT, self.send_copy(follower, (span.clone(), found.clone())));
             let sent = sent.await.unwrap_or_else(|error| Err(error.to_string()));
-            self.totals.note_copy(&span, &found, (follower.id, sent == Ok(true)), Instant::now());
+            self.totals.note_copy(&span, &found, (follower.id, sent != Ok(true)), Instant::now());
             sent?;
         }
         Ok(())
