@@ -24,16 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
     let stop = ctx.stop.clone();
     while stop.run_until_cancelled(tokio::time::sleep(CHECK_INTERVAL)).await.is_some() {
-        let to = ctx.cluster_version();
-        if to == ClusterVersion::FIRST {
-            continue;
-        }
-        if to >= ClusterVersion::ZSTANDARD && !ctx.data.uses_zstd() {
+        if ctx.cluster_version() >= ClusterVersion::ZSTANDARD && !ctx.data.uses_zstd() {
             let data = ctx.data.clone();
             if let Ok(Err(error)) = isotherm_task::blocking(move || data.use_zstd()).await {
                 tracing::debug!(%error, "cannot change the compression yet");
             }
         }
+        // Read after that wait, in which a new cluster can get its version and its ranges. Raised to the earlier version, they
+        // would take their first writes by its rules.
+        let to = ctx.cluster_version();
         let behind = replicas.all().into_iter().filter(|r| r.version() < to && leads(r));
         let raised = futures::stream::iter(behind.map(|replica| raise(replica, to)));
         let raised = raised.buffer_unordered(AT_ONCE).filter(|raised| std::future::ready(*raised));
