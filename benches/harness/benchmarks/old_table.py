@@ -10,6 +10,7 @@ later bases are calculated. All processes share the cores. The [method](README.m
 import itertools
 import os
 import re
+import signal
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -20,9 +21,9 @@ from statistics import median
 
 from harness import loads, meters, stages, stored
 from harness.benchmarks import meter
-from harness.cluster import Json
+from harness.cluster import Json, kill, result
 from harness.meters import Load
-from harness.process import Skipped, require
+from harness.process import Skipped, require, wait_until
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
 from harness.sql import duck, history, isotherm, usage
@@ -32,12 +33,13 @@ from harness.sql.sockets import Port
 from harness.sql.usage import Refresh, Usage
 from harness.upkeep import backup, expiry, statements
 
-PARTS, LAYOUTS = ("first", "refresh", "duckdb", "top", "backup", "expiry", "statements"), ("spread", "one-range")
+PARTS, LAYOUTS = ("first", "refresh", "duckdb", "top", "failover", "backup", "expiry", "statements"), ("spread", "one-range")
 ENV = {"ISOTHERM_MEMORY_BYTES": str(2 << 30), stored.MEMORY_BUDGET: str(1 << 30)}
 MONTH_EVENTS, RANGES, SECONDS, PERIOD_S, QUESTIONS, DUCK_REFRESHES = 1_000_000, 8, 12, 2, 9, 5
 # `bench meter` scans all events before and after a turn.
 PATIENCE = "10min"
 AGAINST_DUCK, DUCK, WITH_PANELS, ALONE = "refresh against DuckDB", "DuckDB", "top rate with panels", "top rate alone"
+BEFORE_KILL, AFTER_KILL = "refresh before a failover", "first refresh after a failover"
 
 
 def times(values: Sequence[float]) -> Figures:
@@ -134,6 +136,32 @@ class Table:
             return {WITH_PANELS: found | {"refresh, ms": median(refresh.ms for refresh in refreshes), "refreshes": len(refreshes)}}
         return {ALONE: found}
 
+    def failover(self, load: Load, seconds: int) -> dict[str, Figures]:
+        """The first refresh after a kill of the node that leads all ranges."""
+        self.warm_up()
+        cluster, nodes = self.cluster, self.cluster.nodes()
+        cluster.place([[node["id"] for node in reversed(nodes)]] * RANGES)
+        command = self.system.start(load, loads.UNTIL_INTERRUPTED[1], PATIENCE)
+        meters.wait_for_line(command, meters.BEGIN)
+        try:
+            with self.connect() as port:
+                refreshes = self.refreshes(port, seconds)
+                kill(nodes[-1])
+                alive = {node["id"] for node in nodes[:-1]}
+                wait_until("all ranges have new leaders", lambda: all(part["leader"] in alive for part in cluster.run("range", "list")), 60)
+                counts = stored.Counts(cluster)
+                refreshes.append(self.usage.refresh(port))
+                counts.sample()
+        finally:
+            cluster.up()
+            # Deliveries fail during the election. The command repeats them, and then checks all counters and events.
+            command.send_signal(signal.SIGINT)
+            least, self.live = self.live, result(command, 130)["verified"]["units"] - self.usage.by_feature.total()
+        for refresh in refreshes:
+            least = self.usage.check(port, refresh, least, self.live)
+        wait_until("the cluster is healthy", lambda: cluster.succeeds("status"), 120)
+        return {BEFORE_KILL: times([refreshes[-2].ms]), AFTER_KILL: times([refreshes[-1].ms]) | rows_read(counts, 1)}
+
     def first_questions(self) -> dict[str, Figures]:
         self.warm_up()
         with self.connect() as port:
@@ -158,6 +186,8 @@ def duck_refreshes(peer: Duck, panels: Usage) -> dict[str, Figures]:
 def base(smallest: int, row: str) -> str:
     if AGAINST_DUCK in row:
         return row.replace(AGAINST_DUCK, DUCK)
+    if AFTER_KILL in row:
+        return row.replace(AFTER_KILL, BEFORE_KILL)
     return re.sub(r": .*", f": {smallest:,} events", row.replace(WITH_PANELS, ALONE).replace(statements.WITH, statements.WITHOUT))
 
 
@@ -220,6 +250,13 @@ class Layout:
         by_build = {build: variants(build) for build in self.tables}
         stages.take_turns(self.run, by_build, rounds or self.rounds, partial(base, self.sizes[0]))
 
+    def measure_failover(self) -> None:
+        def turns(build: str) -> Iterator[Variant]:
+            for size, table in self.tables[build].items():
+                yield self.variant("failover", size, partial(table.failover, self.paced, self.seconds))
+
+        self.take_turns(turns)
+
     def measure_backup(self) -> None:
         def of(table: Table) -> backup.Backup:
             rates = self.paced.rate, self.month * 1000 / history.MONTH_MS
@@ -265,7 +302,12 @@ class Layout:
         for table in itertools.chain.from_iterable(tables.values() for tables in self.tables.values()):
             table.compare_with_scans()
         # These parts follow the comparison, because expiry and restarts drop the kept totals that it checks.
-        later = {"backup": self.measure_backup, "expiry": self.measure_expiry, "statements": self.measure_statements}
+        later = {
+            "failover": self.measure_failover,
+            "backup": self.measure_backup,
+            "expiry": self.measure_expiry,
+            "statements": self.measure_statements,
+        }
         for part, measure_part in later.items():
             if part in self.parts:
                 with self.run.surviving(f"{self.name}, {part}"):
