@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A copy is repeated once the total has one changed row for this number of its bytes. So copies take about as much of the
-/// network as the writes do, and a new leader catches up in a time that depends on the size of the total.
+/// A copy is repeated once the total has one changed row for this number of its bytes. So the traffic of each total
+/// follows the changes, and a new leader catches up in a time that depends on the size of the total.
 const BYTES_PER_CHANGE: u64 = 256;
 /// A total that is in use is copied this number of times within [`IDLE_MAX`], or its followers would drop it.
 const COPIES_MIN: u32 = 3;

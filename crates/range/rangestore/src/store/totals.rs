@@ -31,7 +31,7 @@ async fn build(ctx: &StoreContext, replicas: &ReplicaTable) {
             has_built |= replica.build_total().await;
         }
         if !has_built {
-            // The election of a range with requests from its split notifies nobody.
+            // This also polls, because a replica that inherits a build request in a split sends no notification when it becomes the leader.
             let requested = ctx.totals.build_requested.notified();
             let _ = timeout(ctx.tuning.round_interval(), requested).await;
         }

@@ -101,7 +101,7 @@ impl Consumer for Drafting<'_, '_> {
 impl Replica {
     /// Builds a total that queries have requested. Returns whether there was one.
     pub(crate) async fn build_total(self: &Arc<Self>) -> bool {
-        // The requests of a split wait for the election.
+        // Only a leader can build, and followers also inherit build requests in a split.
         let request = self.leadership().and_then(|_| self.totals.take_request(Instant::now()));
         let Some(mut request) = request else { return false };
         metrics::counter!(names::KEPT_TOTAL_BUILDS).increment(1);

@@ -38,7 +38,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns whether a newer copy would gain nothing.
+    /// Returns `false` if the follower asks for a newer copy.
     async fn send_copy(
         &self,
         follower: &ReplicaDescriptor,
@@ -60,7 +60,8 @@ impl Replica {
         Ok(response.await.map_err(|error| error.to_string())?[..] != [0])
     }
 
-    /// Drops all totals because one may be wrong, and tells the other replicas to do so. One that misses this samples its copies once it leads.
+    /// Drops all totals because one may be wrong, and tells the other replicas to do so. A replica that misses the message
+    /// compares its copies with the rows once it leads.
     pub(in crate::replica) fn discard_totals(&self) {
         self.trim_totals(Duration::ZERO);
         for other in self.descriptor().replicas.iter().filter(|own| own.id != self.id) {
